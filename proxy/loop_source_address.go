@@ -25,10 +25,12 @@ func (l *loop) dialPlanFor(c *conn, v *backend.Server, settings *state.Settings)
 func (l *loop) connectFrom(c *conn, v *backend.Server, dial sock.Dial, source netip.Addr, port uint16) (sock.FD, sock.Errno) {
 	settings := c.frontend.settings.Load()
 	dial.Network, dial.From = l.engine.opts.Network, netip.AddrPortFrom(source, port)
+	dial.Absent = l.engine.movedAway.Load() && l.engine.sources.isVirtual(source) // a draining node has no local route for it
 	if !source.IsValid() && settings.Transparent && !settings.Source.IsValid() {
 		dial.From, dial.Transparent = netip.AddrPortFrom(c.client, port), true
 	}
 	fd, err, atBind := dial.Connect()
+	atBind = atBind || dial.Absent && err == syscall.ENETUNREACH // the address itself is gone
 	switch {
 	case !atBind, err == syscall.EADDRINUSE && port != 0, !source.IsValid() && !dial.Transparent:
 		return fd, err

@@ -56,7 +56,7 @@ func (v *VIP) addressStep(event bool) time.Duration {
 	// Where other programs change thousands of addresses, checks are slow and events frequent. The
 	// pause limits checks to a small share of this loop's time.
 	rest := v.checkDuration*checkPauseFactor - now.Sub(v.seenAt)
-	if hold != v.holding || v.wantedMetric(hold) != v.look.routeMetric || !now.Before(v.nextCheck) || v.checkRequested && rest <= 0 {
+	if hold != v.holding || v.wantedMetric(hold) != v.look.routeMetric || v.diversionIsOver() || !now.Before(v.nextCheck) || v.checkRequested && rest <= 0 {
 		v.check(hold)
 	}
 	v.announce(hold && answer && !v.cfg.NoARP)
@@ -189,7 +189,8 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 	if !hold {
 		clear(v.additions)
 	}
-	p := makePlan(v.set.Load().targets, links, have, hold)
+	finishDiversion := v.reconcileDiversion(hold, links, have)
+	p := v.planAddresses(links, have, hold)
 	errs := []error{routesErr}
 	removed := routesErr == nil
 	for _, a := range p.Remove {
@@ -222,6 +223,10 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 	for _, a := range p.Renew {
 		errs = append(errs, v.addAddress(a, have))
 	}
+	for _, a := range p.Diverted {
+		v.keepSubnetRoute(a, have)
+	}
+	errs = append(errs, finishDiversion())
 	if metric != 0 {
 		errs = append(errs, v.putRoutes(&look, metric))
 	}

@@ -61,6 +61,8 @@ type plan struct {
 	Add    []linkAddr   // missing
 	Renew  []linkAddr   // present, and its lifetime needs renewal
 	Lost   []target     // no such interface at the moment
+
+	Diverted []linkAddr // absent on purpose, and in use; see planAddresses
 }
 
 // A linkAddr is an address and the interface for it, which exists.

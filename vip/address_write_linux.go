@@ -95,6 +95,9 @@ func removeOwnAddresses(addrs []netip.Addr) (int, error) {
 		}
 		gone++
 	}
+	for _, a := range addrs {
+		removeMarkedRoute(a)
+	}
 	return gone, errors.Join(errs...)
 }
 
@@ -126,8 +129,6 @@ func (v *VIP) addAddress(to linkAddr, have []kernelAddr) error {
 	if err := v.recordAddResult(to.Addr, replaceAddress(to, peer, label, lifetime)); err != nil {
 		return err
 	}
-	if err := v.addSubnetRoute(to, have); err != nil {
-		v.log.Warn("clients in the subnet of the address may get no answers", "vip", to.Addr, "err", err)
-	}
+	v.keepSubnetRoute(to, have)
 	return nil
 }

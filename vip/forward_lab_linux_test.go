@@ -52,6 +52,10 @@ func (o drainOrder) carryOut(ctx context.Context, v *VIP) (a drainAnswer, err er
 		err = v.StopForwarding(o.Node)
 	case "Settle":
 		err = v.Settle(o.Node, o.Ports, o.Add)
+	case "RefuseNew":
+		v.RefuseNew()
+	case "Divert":
+		v.Divert(o.Add)
 	case "EndSettling":
 		err = v.EndSettling()
 	default:

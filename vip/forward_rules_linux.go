@@ -147,6 +147,10 @@ func (f ipFamily) loadQuotedFlow(fields int) []expr.Any {
 
 func (f ipFamily) datagramKey() []keyField { return []keyField{f.address, f.address, f.fragmentID} }
 
+func (f ipFamily) datagramSet() setKind {
+	return setKind{key: f.datagramKey(), dynamic: true, timeout: fragmentTimeout}
+}
+
 // loadDatagram loads the key that the fragments of a datagram share, if the packet meets condition.
 func (f ipFamily) loadDatagram(condition []expr.Any) []expr.Any {
 	r, size := keyRegisters(f.datagramKey()), f.address.size
@@ -154,6 +158,12 @@ func (f ipFamily) loadDatagram(condition []expr.Any) []expr.Any {
 		load(r[0], expr.PayloadBaseNetworkHeader, f.sourceAt, size), load(r[1], expr.PayloadBaseNetworkHeader, f.sourceAt+size, size),
 		f.loadFragmentID(r[2]),
 	})
+}
+
+// matchSYN matches the first packet of a TCP connection.
+func matchSYN() []expr.Any {
+	const flagsAt, syn, ack = 13, 0x02, 0x10
+	return slices.Concat(matchProtocol(unix.IPPROTO_TCP), matchMasked(expr.PayloadBaseTransportHeader, flagsAt, []byte{syn | ack}, expr.CmpOpEq, []byte{syn}))
 }
 
 func keyIn(set string) []expr.Any {
@@ -228,7 +238,7 @@ func (t ownedTable) moveHooks(from, to []placement) {
 		if !lacks(from, p) {
 			continue
 		}
-		t.addBaseChain(chainOf(p), unix.NF_NETDEV_INGRESS, ingressPriority, p.name)
+		t.addBaseChain(chainOf(p), "filter", unix.NF_NETDEV_INGRESS, ingressPriority, p.name)
 		for _, f := range ipFamilies {
 			t.addRule(chainOf(p), matchMeta(expr.MetaKeyPKTTYPE, []byte{unix.PACKET_HOST}), f.match(), []expr.Any{
 				load(register, expr.PayloadBaseNetworkHeader, f.hopsAt, 1),
@@ -259,9 +269,7 @@ func (t ownedTable) deleteGroup(g ruleGroup) {
 
 // addNode queues the group of a draining node, with empty sets.
 func (t ownedTable) addNode(n *drainingNode, placements []placement) {
-	t.addGroup(n.group, func(f ipFamily) setKind {
-		return setKind{key: f.datagramKey(), dynamic: true, timeout: fragmentTimeout}
-	})
+	t.addGroup(n.group, ipFamily.datagramSet)
 	t.addNodeRules(n, placements)
 }
 
@@ -285,15 +293,13 @@ func (t ownedTable) addNodeRules(n *drainingNode, placements []placement) {
 // addSettlement queues the group of a settlement, with empty sets.
 func (t ownedTable) addSettlement(s *settlement) {
 	t.addGroup(s.group, func(f ipFamily) setKind { return setKind{key: f.flowKey(), dynamic: true} })
-	const flagsAt, syn, ack = 13, 0x02, 0x10
-	isSYN := slices.Concat(matchProtocol(unix.IPPROTO_TCP), matchMasked(expr.PayloadBaseTransportHeader, flagsAt, []byte{syn | ack}, expr.CmpOpEq, []byte{syn}))
 	chain, accept := s.group.chain(), []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}
 	for _, f := range ipFamilies {
 		t.addRule(chain, f.loadFlow(flowFields), keyIn(s.group.flows(f.version)), accept)
-		t.addRule(chain, isSYN, f.loadFlow(flowFields), addKeyTo(s.group.noted(f.version)))
+		t.addRule(chain, matchSYN(), f.loadFlow(flowFields), addKeyTo(s.group.noted(f.version)))
 		t.addRule(chain, f.loadFlow(flowFields), keyIn(s.group.noted(f.version)), accept)
 	}
-	t.addRule(chain, isSYN, accept) // the set is full
+	t.addRule(chain, matchSYN(), accept) // the set is full
 	t.addRule(chain, goTo(s.node.group.chain()))
 }
 
@@ -301,18 +307,23 @@ func (t ownedTable) addSettlement(s *settlement) {
 func (t ownedTable) setClassification(nodes []*drainingNode, s *settlement) {
 	t.flushChain(classifyChain)
 	for _, n := range nodes {
-		g, to := n.group, goTo(n.group.chain())
-		for _, f := range ipFamilies {
-			t.addRule(classifyChain, f.loadFlow(flowFields), keyIn(g.flows(f.version)), to)
-			t.addRule(classifyChain, f.loadFlow(portFields), keyIn(g.ports(f.version)), to)
-			t.addRule(classifyChain, f.loadQuotedFlow(flowFields), keyIn(g.flows(f.version)), to)
-			t.addRule(classifyChain, f.loadQuotedFlow(portFields), keyIn(g.ports(f.version)), to)
-			t.addRule(classifyChain, f.loadDatagram(f.laterFragment), keyIn(g.noted(f.version)), to)
-		}
+		t.addClassification(n.group)
 	}
 	if s != nil {
 		for _, f := range ipFamilies {
 			t.addRule(classifyChain, f.loadFlow(portFields), keyIn(s.group.ports(f.version)), goTo(s.group.chain()))
 		}
+	}
+}
+
+// addClassification sends the packets of a group's flows from classifyChain to the group's chain.
+func (t ownedTable) addClassification(g ruleGroup) {
+	to := goTo(g.chain())
+	for _, f := range ipFamilies {
+		t.addRule(classifyChain, f.loadFlow(flowFields), keyIn(g.flows(f.version)), to)
+		t.addRule(classifyChain, f.loadFlow(portFields), keyIn(g.ports(f.version)), to)
+		t.addRule(classifyChain, f.loadQuotedFlow(flowFields), keyIn(g.flows(f.version)), to)
+		t.addRule(classifyChain, f.loadQuotedFlow(portFields), keyIn(g.ports(f.version)), to)
+		t.addRule(classifyChain, f.loadDatagram(f.laterFragment), keyIn(g.noted(f.version)), to)
 	}
 }

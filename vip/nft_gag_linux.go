@@ -41,10 +41,10 @@ func (g *gag) put(fence string, addrs []netip.Addr, placements []placement) {
 	arp, ip6 := g.tables()
 	err := g.socket.transact(func() {
 		arp.create()
-		arp.addBaseChain(chain, arpOut, 0, "")
+		arp.addBaseChain(chain, "filter", arpOut, 0, "")
 		ip6.create()
 		if slices.ContainsFunc(addrs, netip.Addr.Is6) {
-			ip6.addBaseChain(chain, unix.NF_INET_LOCAL_OUT, 0, "")
+			ip6.addBaseChain(chain, "filter", unix.NF_INET_LOCAL_OUT, 0, "")
 		}
 		for _, r := range neighbourRules(addrs, placements) {
 			if r.six {

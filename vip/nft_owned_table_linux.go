@@ -53,13 +53,13 @@ func (t ownedTable) addChain(name string) {
 }
 
 // addBaseChain adds a chain at a hook, which in the netdev family is that of a device.
-func (t ownedTable) addBaseChain(name string, hook, priority uint32, device string) {
+func (t ownedTable) addBaseChain(name, kind string, hook uint32, priority int32, device string) {
 	t.request(unix.NFT_MSG_NEWCHAIN, unix.NLM_F_CREATE, func() {
 		t.text(unix.NFTA_CHAIN_NAME, name)
-		t.text(unix.NFTA_CHAIN_TYPE, "filter")
+		t.text(unix.NFTA_CHAIN_TYPE, kind)
 		t.nested(unix.NFTA_CHAIN_HOOK, func() {
 			t.number(unix.NFTA_HOOK_HOOKNUM, hook)
-			t.number(unix.NFTA_HOOK_PRIORITY, priority)
+			t.number(unix.NFTA_HOOK_PRIORITY, uint32(priority))
 			if device != "" {
 				t.text(unix.NFTA_HOOK_DEV, device)
 			}
@@ -120,7 +120,8 @@ func (f keyField) padded() uint32 { return (f.size + 3) &^ 3 }
 // A setKind describes a set.
 type setKind struct {
 	key     []keyField
-	dynamic bool          // rules add its elements; the kernel limits them to 65,535
+	dynamic bool          // rules add its elements
+	limit   uint32        // of the elements; 0: 65,535 if dynamic, or else none
 	timeout time.Duration // of each element; 0: none
 }
 
@@ -142,6 +143,9 @@ func (t ownedTable) addSet(name string, kind setKind) {
 		t.number(unix.NFTA_SET_FLAGS, flags)
 		t.number(unix.NFTA_SET_KEY_TYPE, nftType)
 		t.number(unix.NFTA_SET_KEY_LEN, size)
+		if kind.limit > 0 {
+			t.nested(unix.NFTA_SET_DESC, func() { t.number(unix.NFTA_SET_DESC_SIZE, kind.limit) })
+		}
 		if kind.timeout > 0 {
 			t.attribute(unix.NFTA_SET_TIMEOUT, func() { t.b = binary.BigEndian.AppendUint64(t.b, uint64(kind.timeout.Milliseconds())) })
 		}

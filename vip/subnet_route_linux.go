@@ -48,6 +48,14 @@ func (v *VIP) addSubnetRoute(to linkAddr, have []kernelAddr) error {
 	return nil
 }
 
+// keepSubnetRoute is addSubnetRoute with a warning for an error.
+func (v *VIP) keepSubnetRoute(to linkAddr, have []kernelAddr) {
+	// The kernel does not renew a route whose source has no local route, but keeps it.
+	if err := v.addSubnetRoute(to, have); err != nil && (to.Addr.Is6() || v.diversion.stage.Load() == nil) {
+		v.log.Warn("clients in the subnet of the address may get no answers", "vip", to.Addr, "err", err)
+	}
+}
+
 // removeSubnetRoutes removes our subnet routes after the addresses have been removed.
 func (v *VIP) removeSubnetRoutes() {
 	for s, from := range v.subnetRoutes {

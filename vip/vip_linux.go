@@ -39,6 +39,7 @@ type VIP struct {
 
 	placements atomic.Pointer[[]placement] // replaced only by addressLoop
 	forwarder  forwarder
+	diversion  diversion
 	reach      reach
 	kernelPath atomic.Pointer[KernelPath]
 	conntrack  conntrackQueue
@@ -237,6 +238,8 @@ func (v *VIP) Run(ctx context.Context) error {
 
 	v.forwarder.open(v.table)
 	defer v.forwarder.close()
+	v.diversion.open(v.table)
+	defer v.diversion.close()
 	var guard, addresses, watch sync.WaitGroup
 	v.fenceStep() // close the fence before any address can be added
 	guard.Go(func() { v.guard.run(guarding) })

@@ -17,13 +17,14 @@ import (
 	"pen/vip"
 )
 
-// Config is what a Drainer works with. Only Kernel may be nil.
+// Config is what a Drainer works with. Only Kernel and Diverter may be nil.
 type Config struct {
-	Self    cluster.ID
-	Kernel  Kernel // nil: the addresses are not on a segment that the nodes share
-	Traffic Traffic
-	Table   Table
-	Report  Report
+	Self     cluster.ID
+	Kernel   Kernel // nil: the addresses are not on a segment that the nodes share
+	Diverter Diverter
+	Traffic  Traffic
+	Table    Table
+	Report   Report
 	// Call sends a request to another node's Drainer.Answer.
 	Call func(ctx context.Context, peer cluster.ID, request []byte) ([]byte, error)
 	// Leader returns the node that leads, or the zero ID.
@@ -52,6 +53,12 @@ type Kernel interface {
 	StopForwarding(node string) error
 	Settle(node string, listening []vip.Port, own []inet.Flow) error
 	EndSettling() error
+}
+
+// A Diverter sends the new connections of clients on or behind this node to the holder. See vip.VIP.
+type Diverter interface {
+	RefuseNew()
+	Divert(keep []inet.Flow)
 }
 
 // Traffic is what a Drainer needs of proxy.Proxy.

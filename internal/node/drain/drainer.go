@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -191,6 +193,9 @@ func (d *Drainer) Begin(ctx context.Context) bool {
 func (d *Drainer) begin(ctx context.Context) (left int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.finalListTime(len(d.list.published)))
 	defer cancel()
+	if d.cfg.Diverter != nil {
+		d.cfg.Diverter.RefuseNew()
+	}
 	d.cfg.Traffic.SetMode(proxy.Draining)
 	if left, err = d.list.refresh(); err != nil || left == 0 {
 		return 0, err
@@ -217,6 +222,9 @@ func (d *Drainer) Serve(ctx context.Context, allow func(until time.Time)) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	renewing.Go(func() { d.grants.run(ctx, allow, d.Abort) })
+	if d.cfg.Diverter != nil {
+		d.cfg.Diverter.Divert(slices.Collect(maps.Keys(d.list.published)))
+	}
 	why := d.follow(ctx)
 	switch left := d.Status().Left; {
 	case ctx.Err() != nil:

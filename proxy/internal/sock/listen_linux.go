@@ -78,6 +78,7 @@ func (l *Listen) datagram(shared bool) (FD, Errno) {
 	sharePort([]FD{fd}, shared)
 	if err = l.prepare(fd, family); err == 0 && l.Addr.Addr().IsUnspecified() { // see Packets.Local
 		err = setIPFlag(fd, family, unix.IP_PKTINFO, unix.IPV6_RECVPKTINFO)
+		setFlag(fd, unix.IPPROTO_IP, unix.IP_FREEBIND, true) // a draining node replies from an IPv6 address that has left
 	}
 	if err == 0 {
 		err = at.pass(unix.SYS_BIND, fd)

@@ -1,0 +1,233 @@
+package vip
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pen/internal/base/inet"
+)
+
+// RefuseNew is the first step of a drain, once the successor holds the addresses: no program here
+// gets a new TCP connection to them. A client repeats its SYN, which after Divert reaches the holder.
+// The effect of both calls ends when Desired has another term, has Answer, or lacks Hold.
+func (v *VIP) RefuseNew() {
+	w, _ := v.currentDesired()
+	v.warnUndiverted(v.diversion.begin(w.Term, v.set.Load().addrs))
+}
+
+// Divert makes this node route packets for the addresses as a standby does, so that its programs,
+// its containers and the clients that it routes reach the holder. The exceptions are the flows in
+// keep, and those in which the node has sent a packet from an address since RefuseNew. A failure is
+// logged, and does not affect these flows.
+func (v *VIP) Divert(keep []inet.Flow) {
+	v.warnUndiverted(v.diversion.complete(keep))
+	v.wakeAddresses.Send()
+}
+
+func (v *VIP) warnUndiverted(err error) {
+	if err != nil {
+		v.log.Warn("clients on or behind this node cannot reach the holder until the drain ends; that needs Linux 5.13 and policy routing", "err", err)
+	}
+}
+
+// A diversion keeps the table that marks the packets of a draining node's own flows.
+type diversion struct {
+	stage atomic.Pointer[diversionStage] // nil: there is no table; replaced under mu
+
+	mu    sync.Mutex // guards table, and is held over transactions to order them
+	table ownedTable // see forwarder.table
+
+	// Owned by addressLoop.
+	routed   []placement // those for which putMarkedRoute has succeeded
+	failures logLimiter
+}
+
+// A diversionStage describes the table. It is immutable.
+type diversionStage struct {
+	term     uint64
+	addrs    []netip.Addr
+	complete bool // the table has all flows
+}
+
+// outdated reports whether there is a table of a drain that is over.
+func (s *diversionStage) outdated(w Desired) bool {
+	return s != nil && (!w.Hold || w.Answer || w.Term != s.term)
+}
+
+func (d *diversion) begin(term uint64, addrs []netip.Addr) (err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.table.name == "" {
+		return errNotRunning
+	}
+	if d.table.nftSocket == nil {
+		if d.table.nftSocket, err = openNFTSocket(); err != nil {
+			return err
+		}
+	}
+	s := &diversionStage{term: term, addrs: addrs}
+	return d.commit(s, d.table.transact(func() {
+		if d.stage.Load() != nil {
+			d.table.delete()
+		}
+		d.table.addDiversionTable()
+		d.table.setDiversionRules(s)
+	}))
+}
+
+func (d *diversion) complete(keep []inet.Flow) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s := d.stage.Load()
+	if s == nil {
+		return nil
+	}
+	if err := d.table.changeFlows(unix.NFT_MSG_NEWSETELEM, keptFlows, keep); err != nil {
+		return d.commit(nil, err)
+	}
+	s = &diversionStage{term: s.term, addrs: s.addrs, complete: true}
+	return d.commit(s, d.table.transact(func() { d.table.setDiversionRules(s) }))
+}
+
+// advance changes the table unless its stage has changed meanwhile. To nil it deletes the table.
+func (d *diversion) advance(from, to *diversionStage) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case d.stage.Load() != from:
+		return nil
+	case to == nil:
+		return d.commit(nil, d.table.transact(d.table.delete))
+	}
+	return d.commit(to, d.table.transact(func() { d.table.setDiversionRules(to) }))
+}
+
+// commit records the outcome of a transaction. After an error the table ends with its socket.
+func (d *diversion) commit(s *diversionStage, err error) error {
+	if err != nil {
+		d.disconnect()
+		return fmt.Errorf("change nftables table %s: %w", d.table.name, err)
+	}
+	d.stage.Store(s)
+	return nil
+}
+
+func (d *diversion) disconnect() {
+	if d.table.nftSocket != nil {
+		d.table.close()
+	}
+	d.table.nftSocket = nil
+	d.stage.Store(nil)
+}
+
+// open lets the diversion work, beside the fence of that name.
+func (d *diversion) open(fence string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.table.name, d.table.family = fence+".draining", unix.NFPROTO_INET
+}
+
+// close ends the table for good.
+func (d *diversion) close() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.disconnect()
+	d.table.name = ""
+}
+
+// covers reports whether only marked packets for the address are to be delivered here.
+func (d *diversion) covers(a netip.Addr) bool {
+	return slices.ContainsFunc(d.routed, func(p placement) bool { return p.addr == a })
+}
+
+// diversionIsOver reports whether addressLoop has a diversion to undo.
+func (v *VIP) diversionIsOver() bool {
+	s := v.diversion.stage.Load()
+	w, _ := v.currentDesired()
+	return s.outdated(w)
+}
+
+// reconcileDiversion is called before the addresses are changed, and finish afterwards. In that
+// order a kept flow always has a local route, and the kernel never resets a diverted one.
+func (v *VIP) reconcileDiversion(hold bool, links []link, have []kernelAddr) (finish func() error) {
+	d, set := &v.diversion, v.set.Load()
+	s, before := d.stage.Load(), d.routed
+	w, _ := v.currentDesired()
+	d.routed = nil
+	var failed error
+	if hold && s != nil && s.complete && !s.outdated(w) {
+		failed = d.route(s, set.addrs, placementsOf(set, links, have))
+	}
+	return func() (err error) {
+		for _, p := range d.routed {
+			failed = errors.Join(failed, removeLocalRoute(p))
+		}
+		for _, p := range before {
+			if !d.covers(p.addr) {
+				err = errors.Join(err, v.endDiversionOf(p, hold))
+			}
+		}
+		if s.outdated(w) {
+			_ = d.advance(s, nil) // the table ends either way
+		}
+		if failed != nil {
+			if _, ok := d.failures.allow(time.Now()); ok {
+				v.warnUndiverted(failed)
+			}
+		}
+		return err
+	}
+}
+
+// route adapts the table to the addresses, and gives each a local route for marked packets.
+func (d *diversion) route(s *diversionStage, addrs []netip.Addr, placements []placement) (err error) {
+	if !slices.Equal(s.addrs, addrs) {
+		if err := d.advance(s, &diversionStage{term: s.term, addrs: addrs, complete: true}); err != nil {
+			return err
+		}
+	}
+	for _, p := range placements {
+		failed := putMarkedRoute(p)
+		if err = errors.Join(err, failed); failed == nil {
+			d.routed = append(d.routed, p)
+		}
+	}
+	return err
+}
+
+// endDiversionOf makes an address local again, if it is still here.
+func (v *VIP) endDiversionOf(p placement, hold bool) (err error) {
+	_, present := v.additions[p.addr]
+	if hold && present && p.addr.Is4() && restoreLocalRoute(p) != nil {
+		// The next check adds the address again, and the kernel its route.
+		_, err = removeOwnAddresses([]netip.Addr{p.addr})
+	}
+	removeMarkedRoute(p.addr)
+	return err
+}
+
+// planAddresses is makePlan, except that a diverted IPv6 address leaves its interface. The kernel
+// would ignore the holder's advertisements for it, and choose it as the source of connections to it.
+// Unlike in IPv4, sockets can send from an address that is gone.
+func (v *VIP) planAddresses(links []link, have []kernelAddr, hold bool) plan {
+	var stay, leave []target
+	for _, t := range v.set.Load().targets {
+		if t.Addr.Is6() && v.diversion.covers(t.Addr) {
+			leave = append(leave, t)
+			delete(v.additions, t.Addr)
+		} else {
+			stay = append(stay, t)
+		}
+	}
+	p := makePlan(stay, links, have, hold)
+	p.Remove = append(p.Remove, makePlan(leave, links, have, false).Remove...)
+	p.Diverted = makePlan(leave, links, nil, true).Add
+	return p
+}

@@ -1,0 +1,80 @@
+package vip
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// keptMark is the bit of the packet mark that selects keptTable. It is set just before the
+	// routing decision, and cleared before the host's input rules.
+	keptMark = 0x80
+	// keptTable is the routing table with a draining node's local routes: "pen" in ASCII.
+	keptTable = 0x70656e
+)
+
+func hostNet(a netip.Addr) *net.IPNet {
+	return &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
+}
+
+func markedRule(a netip.Addr) *netlink.Rule {
+	r := netlink.NewRule()
+	r.Priority, r.Dst, r.Mark, r.Mask, r.Table = 1, hostNet(a), keptMark, new(uint32(keptMark)), keptTable
+	r.Protocol = unix.RTPROT_KERNEL // systemd-networkd deletes the other rules that it has not made
+	return r
+}
+
+func localRoute(p placement, table int, by netlink.RouteProtocol) *netlink.Route {
+	return &netlink.Route{Type: unix.RTN_LOCAL, Scope: unix.RT_SCOPE_HOST, Dst: hostNet(p.addr), LinkIndex: p.index, Table: table, Protocol: by}
+}
+
+// unless returns err, or nil if that is the harmless one.
+func unless(harmless unix.Errno, err error) error {
+	if errors.Is(err, harmless) {
+		return nil
+	}
+	return err
+}
+
+// putMarkedRoute makes sure that marked packets for the address are delivered locally.
+func putMarkedRoute(p placement) error {
+	err := unless(unix.EEXIST, netlink.RuleAdd(markedRule(p.addr)))
+	if err == nil {
+		err = unless(unix.EEXIST, netlink.RouteAdd(localRoute(p, keptTable, proto)))
+	}
+	if err != nil {
+		removeMarkedRoute(p.addr)
+		return fmt.Errorf("add a routing rule for %v: %w", p.addr, err)
+	}
+	return nil
+}
+
+// removeMarkedRoute undoes putMarkedRoute. What it fails to remove has no effect without the mark.
+func removeMarkedRoute(a netip.Addr) {
+	_ = netlink.RouteDel(localRoute(placement{addr: a}, keptTable, proto))
+	_ = netlink.RuleDel(markedRule(a))
+}
+
+// removeLocalRoute deletes the route that the kernel has made for an IPv4 address. Sockets can still
+// send from the address, and the holder's packets no longer have a martian source.
+func removeLocalRoute(p placement) error {
+	if p.addr.Is6() {
+		return nil // see planAddresses
+	}
+	if err := unless(unix.ESRCH, netlink.RouteDel(localRoute(p, unix.RT_TABLE_LOCAL, unix.RTPROT_KERNEL))); err != nil {
+		return fmt.Errorf("delete the local route to %v: %w", p.addr, err)
+	}
+	return nil
+}
+
+// restoreLocalRoute undoes removeLocalRoute. The route equals the kernel's, and so goes with the address.
+func restoreLocalRoute(p placement) error {
+	r := localRoute(p, unix.RT_TABLE_LOCAL, unix.RTPROT_KERNEL)
+	r.Src = p.addr.AsSlice()
+	return unless(unix.EEXIST, netlink.RouteAdd(r))
+}
