@@ -26,6 +26,8 @@ func TestLabel(t *testing.T) {
 	a.start("10.9.0.100/24 label eth0:1")
 	a.hold(1, patienceOfTests)
 	labelIs("eth0:1")
+	a.ask(line{Do: "addresses", Vips: []string{"10.9.0.100/24"}})
+	labelIs("eth0")
 	a.ask(line{Do: "addresses", Vips: []string{"10.9.0.100/24 label eth0:db"}})
 	labelIs("eth0:db")
 

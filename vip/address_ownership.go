@@ -12,18 +12,9 @@ import (
 // reserved by the kernel.
 const proto = 'p'
 
-// labelOf returns the label that marks our IPv4 addresses on kernels without IFA_PROTO, or "" if it
-// does not fit. A label has at most 15 bytes and begins with the interface's name.
-func labelOf(link string) string {
-	if l := link + ":pen"; len(l) <= 15 {
-		return l
-	}
-	return ""
-}
-
-// isOurs reports whether a pen process added the address. Without any mark (IPv6, a configured
-// label or a long interface name, on an old kernel) it goes by the unusual form: a deprecated /32
-// or /128 with a short lifetime.
+// isOurs reports whether a pen process added the address. On a kernel without IFA_PROTO it goes by
+// the label that releases up to 1.2 give, or by the unusual form: a deprecated /32 or /128 with a
+// short lifetime.
 func (k kernelAddr) isOurs() bool {
 	if k.Proto != 0 {
 		return k.Proto == proto

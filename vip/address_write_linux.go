@@ -101,14 +101,15 @@ func removeOwnAddresses(addrs []netip.Addr) (int, error) {
 	return gone, errors.Join(errs...)
 }
 
-// labelFor returns the configured label of an address, or else the one that marks it as ours.
+// labelFor returns the configured label of an address, or else the interface's name. Programs such
+// as dnsmasq take any other label for another interface.
 func (v *VIP) labelFor(to linkAddr) string {
 	for _, a := range v.set.Load().addresses {
 		if a.Prefix.Addr() == to.Addr && a.Label != "" {
 			return a.Label
 		}
 	}
-	return labelOf(to.Link.Name)
+	return to.Link.Name
 }
 
 // addAddress adds or renews an address, and records whether the kernel accepted it. have is the
@@ -118,7 +119,7 @@ func (v *VIP) addAddress(to linkAddr, have []kernelAddr) error {
 	if to.Addr.Is4() {
 		// Replacing an address changes neither its scope nor its label, so delete it first.
 		scope := scopeOn(to.Link.Name)
-		relabel := label != "" && slices.ContainsFunc(have, func(k kernelAddr) bool {
+		relabel := slices.ContainsFunc(have, func(k kernelAddr) bool {
 			return k.Prefix.Addr() == to.Addr && k.Link == to.Link.Index && k.isOurs() && k.Label != label
 		})
 		if was, had := v.scopes[to.Addr]; had && was != scope || relabel {

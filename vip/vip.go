@@ -28,7 +28,7 @@ type Address struct {
 	Prefix netip.Prefix
 	// Link is the interface. Empty: the one that has a subnet with the address.
 	Link string
-	// Label is the kernel's name for an IPv4 address, at most 15 bytes. Empty: LINK:pen.
+	// Label is the kernel's name for an IPv4 address, at most 15 bytes. Empty: none.
 	Label string
 }
 

@@ -63,7 +63,7 @@ func TestClaimAnswersAndAnnouncesExactBytes(t *testing.T) {
 		if ones, bits := has.Mask.Size(); ones != bits || has.ValidLft > 10 || has.PreferedLft != 0 {
 			t.Errorf("%v: /%d, valid %d s, preferred %d s", ip, ones, has.ValidLft, has.PreferedLft)
 		}
-		if ip == vip4 && has.Label != "eth0:pen" {
+		if ip == vip4 && has.Label != "eth0" {
 			t.Errorf("label %q", has.Label)
 		}
 		if has.Flags&unix.IFA_F_TENTATIVE != 0 {
@@ -780,7 +780,7 @@ func leaveOurs(t *testing.T, h *host, addr netip.Addr) {
 		must(t, err)
 		for _, l := range links {
 			if l.Name == "eth0" {
-				must(t, replaceAddress(linkAddr{addr, l}, netip.Addr{}, labelOf(l.Name), lifetime))
+				must(t, replaceAddress(linkAddr{addr, l}, netip.Addr{}, l.Name+":pen", lifetime))
 			}
 		}
 	})

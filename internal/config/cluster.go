@@ -54,7 +54,7 @@ var clusterKeywords = []Keyword{
 		Help: "virtual address, held by one node of the cluster; each line adds one",
 		details: []string{
 			"LEN is the subnet's prefix length; without dev, the interface in that subnet is used",
-			"label names an IPv4 address for ip and ifconfig, such as eth0:1; the default is LINK:pen",
+			"label names an IPv4 address for ip and ifconfig, such as eth0:1; the default is none",
 			"with virtual addresses, a listener that names only a port listens on these addresses only",
 			"a change takes effect when all nodes have reloaded it; adding the first address or removing the last needs a restart",
 		},

@@ -86,6 +86,7 @@ var machineChecks = []check{
 	{name: "ipv6", run: ipv6IsOff},
 	{name: "nonlocal bind", run: needsNonlocalBind},
 	{name: "udp source", run: wildcardUDP},
+	{name: "redirect", run: redirectMissesProgram},
 	{name: "announce", run: announceFails},
 	{name: "survive", run: cannotSurvive},
 	{name: "certificates", run: expiringCertificates},
