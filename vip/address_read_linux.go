@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
@@ -74,6 +75,10 @@ func parseLink(m []byte) (link, bool) {
 			l.Name = unix.ByteSliceToString(a.Value)
 		case unix.IFLA_ADDRESS:
 			l.MAC = net.HardwareAddr(a.Value)
+		case unix.IFLA_OPERSTATE:
+			if len(a.Value) == 1 && isDormant(netlink.LinkOperState(a.Value[0])) {
+				l.Carrier = false
+			}
 		case unix.IFLA_AF_SPEC:
 			l.IPv6, l.Router = ipv6Of(a.Value), ipv6Setting(a.Value, forwardsIPv6)
 		}

@@ -13,7 +13,7 @@ import (
 	"pen/internal/base/wait"
 )
 
-// LinkUp returns why an interface can not carry traffic, or nil if it is up and has a carrier.
+// LinkUp returns why an interface can not carry traffic, or nil if it can.
 func LinkUp(name string) error {
 	l, err := netlink.LinkByName(name)
 	if _, missing := errors.AsType[netlink.LinkNotFoundError](err); missing {
@@ -26,8 +26,16 @@ func LinkUp(name string) error {
 		return errors.New("the interface is down")
 	case l.Attrs().RawFlags&unix.IFF_LOWER_UP == 0:
 		return errors.New("no carrier")
+	case isDormant(l.Attrs().OperState):
+		return errors.New("the interface is dormant")
 	}
 	return nil
+}
+
+// isDormant reports whether an interface passes no traffic despite its carrier, as before an 802.1X
+// authentication. IFF_RUNNING would say so too, but follows a new carrier up to a second late.
+func isDormant(s netlink.LinkOperState) bool {
+	return s == netlink.OperDormant || s == netlink.OperTesting
 }
 
 // WatchLinks calls changed whenever an interface may have changed, until ctx ends. Without the
