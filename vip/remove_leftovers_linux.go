@@ -21,7 +21,7 @@ func RemoveLeftovers(cfg Config) (int, error) {
 	for _, a := range cfg.Addresses {
 		addrs = append(addrs, a.Prefix.Addr())
 	}
-	gone, err := removeRoutesAndAddresses(cfg.Route.Table, addrs)
+	gone, err := removeLeftAddresses(cfg.Route.Table, addrs)
 	if err != nil || cfg.fenceless {
 		return gone, err // keep the fence while an address may remain
 	}

@@ -207,7 +207,7 @@ func (v *VIP) Changed() <-chan struct{} {
 // their lifetime expires.
 func (v *VIP) Run(ctx context.Context) error {
 	defer v.releaseClaims()
-	gone, err := removeRoutesAndAddresses(v.cfg.Route.Table, v.set.Load().addrs)
+	gone, err := removeLeftAddresses(v.cfg.Route.Table, v.set.Load().addrs)
 	if err != nil {
 		return fmt.Errorf("remove what an earlier process left: %w", err)
 	}

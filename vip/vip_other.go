@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// RemoveOrphanedRoutes finds nothing to remove.
+func RemoveOrphanedRoutes() (int, error) { return 0, nil }
+
 // RemoveLeftovers returns errors.ErrUnsupported: nothing can have been left.
 func RemoveLeftovers(Config) (int, error) {
 	return 0, fmt.Errorf("release a virtual address: %w", errors.ErrUnsupported)

@@ -27,6 +27,8 @@ func Release(line *config.CommandLine, w io.Writer) error {
 		s.Set(&local)
 	}
 	if !local.Clustered() || len(local.Virtual()) == 0 {
+		gone, _ := vip.RemoveOrphanedRoutes() // with such a file, pen need not have the privilege
+		reportReleased(w, gone)
 		return nil
 	}
 	if self, err := self.Of(&local); err == nil {
@@ -35,10 +37,14 @@ func Release(line *config.CommandLine, w io.Writer) error {
 		}
 	}
 	gone, err := vip.RemoveLeftovers(vipConfig(&local, nil))
+	reportReleased(w, gone)
+	return err
+}
+
+func reportReleased(w io.Writer, gone int) {
 	if gone > 0 {
 		fmt.Fprintf(w, "released %d addresses that an earlier process had left\n", gone)
 	}
-	return err
 }
 
 // checkPortUnused returns an error if this node's cluster port is in use.

@@ -1,0 +1,68 @@
+package vip
+
+import (
+	"encoding/binary"
+	"errors"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+// RemoveOrphanedRoutes removes pen's host routes to addresses that no running process on this machine
+// has, in any table, and these addresses. So it finds what a killed process has left even if the file
+// has changed since. It returns the number of addresses.
+func RemoveOrphanedRoutes() (int, error) { return removeOrphanedRoutes(nil) }
+
+// removeOrphanedRoutes also removes the routes to own, which the caller has claimed.
+func removeOrphanedRoutes(own []netip.Addr) (gone int, err error) {
+	for table, addresses := range listHostRoutes() {
+		idle := withoutRunning(addresses)
+		var orphans []netip.Addr
+		for _, a := range addresses {
+			if slices.Contains(idle, a) || slices.Contains(own, a.Prefix.Addr()) {
+				orphans = append(orphans, a.Prefix.Addr())
+			}
+		}
+		n, failed := removeRoutesAndAddresses(table, orphans)
+		gone, err = gone+n, errors.Join(err, failed)
+	}
+	return gone, err
+}
+
+// listHostRoutes returns the destinations of the host routes with our protocol number, by table. The
+// kernel selects them, so a full BGP feed is not copied. Before Linux 4.20 it cannot, and none is found.
+func listHostRoutes() map[int][]Address {
+	s := strictSocket()
+	if s == nil {
+		return nil
+	}
+	defer s.Close()
+	all := map[int][]Address{}
+	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
+		messages, _, _ := dump(func() *nl.NetlinkRequest { // the kernel may lack IPv6
+			req := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
+			req.Sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: s}
+			req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: family, Protocol: proto}})
+			return req
+		}, unix.RTM_NEWROUTE)
+		for _, m := range messages {
+			head, attributes := nl.DeserializeRtMsg(m), m[unix.SizeofRtMsg:]
+			to, _ := netip.AddrFromSlice(attribute(attributes, unix.RTA_DST))
+			prefix, number := netip.PrefixFrom(to, int(head.Dst_len)), attribute(attributes, unix.RTA_TABLE)
+			if prefix.IsSingleIP() && len(number) == 4 {
+				table := int(binary.NativeEndian.Uint32(number))
+				all[table] = append(all[table], Address{Prefix: prefix})
+			}
+		}
+	}
+	return all
+}
+
+// removeLeftAddresses removes addrs with their routes, and all orphaned routes.
+func removeLeftAddresses(table int, addrs []netip.Addr) (int, error) {
+	orphans, orphansErr := removeOrphanedRoutes(addrs)
+	gone, err := removeRoutesAndAddresses(table, addrs)
+	return orphans + gone, errors.Join(orphansErr, err)
+}
