@@ -30,6 +30,7 @@ for page in README.md CHANGELOG.md SECURITY.md DESIGN.md CONTRIBUTING.md docs/*.
 done
 for file in deploy/examples/*.conf deploy/single.conf deploy/monitoring/*; do put 644 "$file" "share/doc/pen/examples/${file##*/}"; done
 for file in deploy/routing/*.conf; do put 644 "$file" "share/doc/pen/examples/routing/${file##*/}"; done
+put 755 deploy/routing/bgp-session share/pen/routing/bgp-session
 # Not under doc, which some systems leave out: systemd reads the first, and pen runs the others.
 put 644 deploy/survive.conf share/pen/survive.conf
 for program in hetzner aws; do

@@ -22,7 +22,7 @@ func (k kernelAddr) isOurs() bool {
 	if k.Prefix.Addr().Is4() && strings.HasSuffix(k.Label, ":pen") {
 		return true
 	}
-	return k.Prefix.IsSingleIP() && k.Preferred == 0 && k.Valid <= uint32(lifetime/time.Second)
+	return k.isSingle() && k.Preferred == 0 && k.Valid <= uint32(lifetime/time.Second)
 }
 
 // checkForeign returns an error for each target that something other than pen has configured on any

@@ -34,6 +34,9 @@ type kernelAddr struct {
 	Tentative bool // duplicate address detection is running, or has failed
 }
 
+// isSingle reports whether the address has no subnet.
+func (k kernelAddr) isSingle() bool { return k.Prefix.IsSingleIP() || k.Peer.IsLoopback() }
+
 const forever = ^uint32(0)
 
 // A target is an address and the interface where it should be.
@@ -84,7 +87,7 @@ func makePlan(targets []target, links []link, have []kernelAddr, hold bool) plan
 		for _, h := range have {
 			switch {
 			case h.Prefix.Addr() != t.Addr || !h.isOurs():
-			case hold && !there && i >= 0 && h.Link == links[i].Index && h.Prefix.IsSingleIP():
+			case hold && !there && i >= 0 && h.Link == links[i].Index && h.isSingle():
 				there = true
 				if needsRenewal(h) {
 					p.Renew = append(p.Renew, linkAddr{t.Addr, links[i]})

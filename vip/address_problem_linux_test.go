@@ -108,7 +108,7 @@ func TestRefusedAddressIsTriedInSilence(t *testing.T) {
 			log: slog.New(slog.DiscardHandler), rejected: map[netip.Addr]rejectedAddress{}, loopState: loopState{fenced: true},
 		}
 		v.set.Store(newAddressSet(nil, []target{{Addr: vip4, Link: "eth0"}}))
-		vanished := replaceAddress(linkAddr{vip4, link{Name: "eth0", Index: 1000}}, netip.Addr{}, "", time.Second)
+		vanished := replaceAddress(linkAddr{vip4, link{Name: "eth0", Index: 1000}}, Route{}, "", time.Second)
 		if v.recordAddResult(vip4, vanished) == nil || len(v.rejected) != 0 {
 			t.Errorf("after the interface has vanished: %v, rejected %+v", vanished, v.rejected)
 		}

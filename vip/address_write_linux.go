@@ -17,9 +17,10 @@ import (
 // replaceAddress adds or renews the address with the given lifetime. The machine's outgoing
 // connections should not use it as their source: for IPv6 it is deprecated from the start (RFC
 // 6724), for IPv4 see scopeOn.
-func replaceAddress(to linkAddr, peer netip.Addr, label string, valid time.Duration) error {
+func replaceAddress(to linkAddr, r Route, label string, valid time.Duration) error {
+	peer := r.peer(to.Addr)
 	req := nl.NewNetlinkRequest(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE|unix.NLM_F_ACK)
-	addrAttributes(req, to.Addr, peer, to.Link.Index, to.Addr.BitLen(), unix.IFA_F_NODAD, scopeOn(to.Link.Name))
+	addrAttributes(req, to.Addr, peer, to.Link.Index, r.prefixLength(to), unix.IFA_F_NODAD, scopeOn(to.Link.Name))
 	if label != "" && to.Addr.Is4() {
 		req.AddData(nl.NewRtAttr(unix.IFA_LABEL, nl.ZeroTerminated(label)))
 	}
@@ -127,7 +128,7 @@ func (v *VIP) addAddress(to linkAddr, have []kernelAddr) error {
 		}
 		v.scopes[to.Addr] = scope
 	}
-	if err := v.recordAddResult(to.Addr, replaceAddress(to, peer, label, lifetime)); err != nil {
+	if err := v.recordAddResult(to.Addr, replaceAddress(to, v.cfg.Route, label, lifetime)); err != nil {
 		return err
 	}
 	v.keepSubnetRoute(to, have)

@@ -15,6 +15,8 @@ type Route struct {
 	Anycast bool
 }
 
+const mainTable = 254
+
 // maxMetric is the highest metric that FRR exports: it takes the upper 8 bits for the
 // administrative distance.
 const maxMetric = 1<<24 - 1
@@ -44,6 +46,16 @@ func (r Route) peer(addr netip.Addr) netip.Addr {
 	}
 	sum := crc32.ChecksumIEEE(addr.AsSlice())
 	return netip.AddrFrom4([4]byte{127, 128 | byte(sum>>16), byte(sum >> 8), byte(sum)})
+}
+
+// prefixLength returns the length with which an address is configured. The kernel reports every IPv6
+// black hole as leading to Loopback, so FRR 10 would take it for the connected route of a /128 there;
+// see hostRoute. The shorter prefix belongs to the peer, and gets no route.
+func (r Route) prefixLength(to linkAddr) int {
+	if r.Table != 0 && r.Table != mainTable && to.Addr.Is6() && to.Link.Name == Loopback {
+		return 127
+	}
+	return to.Addr.BitLen()
 }
 
 // inEvents returns the addresses that the kernel's events about addrs begin with: for IPv4 that is

@@ -11,7 +11,7 @@ import (
 )
 
 // A host route is ours if it has the configured table, one of our addresses and our protocol
-// number. The table is never listed: it may hold the routes of the whole Internet.
+// number. The whole table is never listed: it may hold the routes of the whole Internet.
 
 // putHostRoute makes sure that the address has a route with that metric, in place of one with the
 // metric old.
@@ -70,6 +70,14 @@ func hostRoute(what, flags, table int, to linkAddr, metric uint32) error {
 	head.Family, head.Protocol, head.Dst_len, head.Table = unix.AF_INET6, proto, uint8(to.Addr.BitLen()), unix.RT_TABLE_UNSPEC
 	if to.Addr.Is4() {
 		head.Family, head.Scope = unix.AF_INET, unix.RT_SCOPE_LINK
+	}
+	switch {
+	case what == unix.RTM_DELROUTE:
+		head.Type = unix.RTN_UNSPEC
+	case table != mainTable:
+		// FRR 10 takes a route through the address's own interface for a connected one, and never
+		// withdraws it. No packet meets the black hole: the address's local route comes first.
+		head.Type, to.Link.Index = unix.RTN_BLACKHOLE, 0
 	}
 	req.AddData(head)
 	req.AddData(nl.NewRtAttr(unix.RTA_TABLE, nl.Uint32Attr(uint32(table))))

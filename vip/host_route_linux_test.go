@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -49,10 +50,13 @@ func TestHostRoutesFollowTheLease(t *testing.T) {
 
 			a.hold(3, time.Second)
 			a.routes(operators, ours(four, 3), ours(other, 3), ours(six, 3))
+			if got := a.run("ip", "-6", "address", "show", "lo"); !strings.Contains(got, "2001:db8::10 peer ::1/127") {
+				t.Errorf("FRR 10 would never withdraw the route to this address:\n%s", got)
+			}
 			a.hold(4, time.Second)
 			all := []string{operators, ours(four, 4), ours(other, 4), ours(six, 4)}
 			a.routes(all...)
-			must(t, a.nl.RouteDel(route(proto, 0)))
+			a.run("ip", "route", "delete", "blackhole", four, "table", fmt.Sprint(testTable))
 			a.routes(all...)
 
 			// In a transfer the routes stay, and an address that leaves the file takes only its own.
@@ -69,6 +73,31 @@ func TestHostRoutesFollowTheLease(t *testing.T) {
 			a.routes(operators, ours(other, 5), ours(six, 5))
 			a.signal(syscall.SIGSTOP)
 			a.routes(operators)
+		})
+	}
+}
+
+// The file has lost two addresses and `announce route` since a process was killed.
+func TestOrphanedRoutesAreRemoved(t *testing.T) {
+	file := line{Do: "config", Name: "lab", Vips: []string{"10.9.0.100/24"}}
+	for name, clean := range map[string]func(*host){
+		"start": func(h *host) { h.do(file) },
+		"release": func(h *host) {
+			h.inside(func() { _, err := RemoveLeftovers(file.config()); must(h.t, err) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, running := newLab(t).host(11), addressClaims{}
+			a.inside(func() { must(t, running.add([]netip.Addr{netip.MustParseAddr("192.0.2.2")})) })
+			defer running.keepOnly(nil)
+			for _, route := range []string{
+				"192.0.2.1 dev lo proto 112", "blackhole 2001:db8::1 proto 112", "blackhole 10.9.0.100 proto 112",
+				"192.0.2.2 dev lo proto 112", "192.0.2.3 dev lo proto 4",
+			} {
+				a.run("sh", "-c", fmt.Sprintf("ip route add %s scope link metric 9 table %d", route, testTable))
+			}
+			clean(a)
+			a.routes("192.0.2.2/32 112 9", "192.0.2.3/32 4 9")
 		})
 	}
 }

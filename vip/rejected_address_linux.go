@@ -60,7 +60,7 @@ func (v *VIP) retryRejected(links []link) {
 		if f.maybePassing || f.maybeAnswering || on < 0 {
 			continue
 		}
-		if v.recordAddResult(addr, replaceAddress(linkAddr{addr, links[on]}, netip.Addr{}, "", time.Second)) == nil {
+		if v.recordAddResult(addr, replaceAddress(linkAddr{addr, links[on]}, Route{}, "", time.Second)) == nil {
 			// If this fails, the next check removes the address or it expires.
 			_ = deleteAddress(kernelAddr{Link: links[on].Index, Prefix: netip.PrefixFrom(addr, addr.BitLen())})
 		}

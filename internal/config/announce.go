@@ -170,6 +170,12 @@ func (m Membership) Virtual() []netip.Addr {
 // program of `announce exec` knows.
 func (m Membership) HasHolder() bool { return len(m.VIPs) > 0 || m.Announce.Program != "" }
 
+// RoutesUntracked reports whether there is `announce route`, but no tracked program that could ask the
+// routing daemon about its session.
+func (l *Local) RoutesUntracked() bool {
+	return l.Announce.Table != 0 && !slices.ContainsFunc(l.Tracking.Tracks, func(t Track) bool { return t.Link == "" && t.Address == "" })
+}
+
 // announce refuses what is safe, or works at all, only with ARP.
 func (c *checks) announce() {
 	l, at := &c.Local, position{word: "announce"}
@@ -193,6 +199,8 @@ func (c *checks) announce() {
 	}
 	if len(l.Virtual()) == 0 && !c.broken {
 		c.errorf(at, "announce route has nothing to announce: add `vip ADDR/32` or `anycast ADDR`")
+	} else if l.RoutesUntracked() && !c.broken {
+		c.warnf(at, "announce route without `track exec`: a node whose BGP session is down counts as serving; track /usr/share/pen/routing/bgp-session")
 	}
 	for i, v := range l.VIPs {
 		at, ip := position{"", "vip", i}, v.Prefix.Addr()

@@ -20,6 +20,8 @@ func TestAnnounceAndAnycastAreChecked(t *testing.T) {
 		{routedVIP + "announce arp\n", ""},
 		{anycastConf + "anycast 2001:db8::10/128\n", ""},
 		{anycastConf + twoPeers, ""},
+		{routedVIP, "6:1: warning: announce route without `track exec`"},
+		{anycastConf + "track 53 tcp\ntrack link lo\n", "warning: announce route without `track exec`"},
 		{routedVIP + "announce bgp\n", `8:10: error: "bgp" for announce, expected arp, route TABLE or exec FILE`},
 		{routedVIP + "announce route\n", "error: announce route without a value"},
 		{routedVIP + "announce route 0\n", `8:16: error: "0" for announce route, expected the number of a routing table`},
@@ -57,6 +59,13 @@ func TestAnnounceAndAnycastAreChecked(t *testing.T) {
 		if c.want == "" && !r.OK() || !strings.Contains(b.String(), c.want) {
 			t.Errorf("%q: want %q in\n%s", strings.TrimPrefix(c.conf, routedPeers), c.want, b.String())
 		}
+	}
+}
+
+func TestATrackedProgramMayWatchTheBGPSession(t *testing.T) {
+	var b strings.Builder
+	if err := checked(t, routedVIP+"track exec /bin/true\n").WriteText(&b); err != nil || strings.Contains(b.String(), "BGP") {
+		t.Errorf("got %q, %v; want no warning about the session", b.String(), err)
 	}
 }
 

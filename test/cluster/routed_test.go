@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"pen/deploy/routing"
 	"pen/test/lab"
 	"pen/test/rig"
 )
@@ -22,13 +23,14 @@ var routedAddrs = []netip.Addr{lab.VIP, lab.VIP6}
 
 // A speaker is a routing daemon on the nodes, with the shipped file.
 type speaker struct {
-	name, program, table string
-	start                func(*lab.Node) error
+	name, program string
+	table         func() string
+	start         func(*lab.Node) error
 }
 
 var (
-	bird = speaker{"BIRD", lab.BIRD, "112", (*lab.Node).StartBIRD}
-	frr  = speaker{"FRR", lab.FRR, "254", (*lab.Node).StartFRR}
+	bird = speaker{"BIRD", lab.BIRD, func() string { return "112" }, (*lab.Node).StartBIRD}
+	frr  = speaker{"FRR", lab.FRR, func() string { _, table := lab.FRRSample(); return table }, (*lab.Node).StartFRR}
 )
 
 // routedSuite is a cluster on three subnets behind a BGP router.
@@ -50,7 +52,7 @@ func beginRoutedOf(t *testing.T, nodes int, by speaker, bfd time.Duration, keywo
 		rig.Need(t, err == nil, program)
 	}
 	rig.Slow(t)
-	more = append(more, "announce route "+by.table, "timing vm")
+	more = append(more, "announce route "+by.table(), "timing vm")
 	for _, a := range routedAddrs {
 		more = append(more, fmt.Sprintf("%s %s/%d", keyword, a, a.BitLen()))
 	}
@@ -196,6 +198,45 @@ func TestARoutedAddressFollowsItsHolder(t *testing.T) {
 	}
 }
 
+func TestTheSessionScriptFollowsTheDaemon(t *testing.T) {
+	for _, c := range []struct {
+		by                               speaker
+		options, four, six, shutDownFour string
+	}{
+		{bird, "bird -s bird.ctl ", "uplink4", "uplink6", "birdc -s bird.ctl disable uplink4"},
+		{frr, "frr -s frr ", "10.1.1.1", "2001:db8:1::1", "vtysh --vty_socket frr -c configure -c 'router bgp' -c 'neighbor 10.1.1.1 shutdown'"},
+	} {
+		t.Run(c.by.name, func(t *testing.T) {
+			s := beginRoutedOf(t, 1, c.by, 0, "vip")
+			n := s.servedBesides(t, nil)
+			s.shows(t, n, "no `track exec` for the BGP session", "doctor")
+			must(t, os.WriteFile(filepath.Join(n.Dir, "bgp-session"), []byte(routing.BGPSession), 0o644))
+			prints := func(command, want string) {
+				t.Helper()
+				var got string
+				if !rig.Eventually(30*time.Second, func() bool {
+					got, _ = n.Run(t.Context(), "sh", "-c", "PATH=$0:$PATH; "+command+"; echo status $?", lab.RoutingPath())
+					return strings.Contains(got, want)
+				}) {
+					t.Fatalf("%s: got %q, want %q", command, got, want)
+				}
+			}
+			script := "sh bgp-session " + c.options
+			prints(script+c.four, "status 0")
+			prints(script+"10.9.9.9", "status 1")
+
+			t.Log("a stop withdraws the last routes")
+			s.Pen(n).Signal(syscall.SIGTERM)
+			s.routesTo(t)
+
+			prints(c.shutDownFour, "status 0")
+			prints(script+c.four, "no BGP session: "+c.four+" is ")
+			prints(script+c.four, "status 1")
+			prints(script+c.four+" "+c.six, "status 0")
+		})
+	}
+}
+
 // neverSplit sends several requests of each client in both families, and compares their servers
 // with those in known, to which it adds. The requests must pass through all of nodes and no other.
 func (s routedSuite) neverSplit(t *testing.T, known map[string]string, clients int, nodes ...*lab.Node) {
@@ -316,7 +357,7 @@ func TestAnAnycastNodeWithdrawsBeforeItStops(t *testing.T) {
 	})
 	before := lines[:max(slices.IndexFunc(lines, deleted(" inet")), 0)]
 	for _, a := range routedAddrs {
-		if !slices.ContainsFunc(before, deleted(a.String()+" dev lo table 112")) {
+		if !slices.ContainsFunc(before, deleted("blackhole "+a.String()+" ")) {
 			t.Errorf("the route to %v outlasts an address:\n%s", a, events.Log())
 		}
 	}
@@ -382,7 +423,7 @@ func TestInstancesKeepTheirOwnRoutes(t *testing.T) {
 	_, err = n.Run(t.Context(), pen, "--release", "-F", "other.cfg")
 	must(t, err)
 	for _, a := range routedAddrs {
-		if strings.Contains(events.Log(), "Deleted "+a.String()+" ") {
+		if strings.Contains(events.Log(), "Deleted blackhole "+a.String()+" ") {
 			t.Errorf("the route to %v was deleted:\n%s", a, events.Log())
 		}
 	}

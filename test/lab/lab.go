@@ -63,6 +63,7 @@ type Lab struct {
 	observer *cell
 	web      *cell
 	router   *cell   // nil unless the lab is routed
+	noBFD    bool    // on the router
 	added    []*cell // by AddHost
 
 	mu        sync.Mutex // guards the rest

@@ -88,6 +88,7 @@ var machineChecks = []check{
 	{name: "udp source", run: wildcardUDP},
 	{name: "redirect", run: redirectMissesProgram},
 	{name: "announce", run: announceFails},
+	{name: "bgp session", run: untrackedSession},
 	{name: "survive", run: cannotSurvive},
 	{name: "certificates", run: expiringCertificates},
 }
