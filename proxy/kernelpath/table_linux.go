@@ -122,7 +122,7 @@ func (p *Path) verify() error {
 	case err == nil, errors.Is(err, ebpf.ErrKeyNotExist):
 		return nil
 	case errors.Is(err, unix.EPERM):
-		return fmt.Errorf("write the kernel's table of connections, which without CAP_BPF needs Linux 5.19 or kernel.unprivileged_bpf_disabled=0: %w", unix.EPERM)
+		return fmt.Errorf("using the eBPF table without CAP_BPF needs Linux 5.19 or kernel.unprivileged_bpf_disabled=0: %w", unix.EPERM)
 	default:
 		return fmt.Errorf("write the kernel's table of connections: %w", err)
 	}

@@ -46,6 +46,7 @@ type KernelPath struct {
 	loadErr     error
 	late        atomic.Bool // the privileges have been dropped
 	started     atomic.Bool
+	refusal     atomic.Pointer[error] // see verify
 	onStart     wait.Broadcast
 
 	mu         sync.Mutex // guards interfaces
@@ -109,8 +110,8 @@ func (k *KernelPath) Err() error {
 	case k.loadErr != nil:
 		return k.loadErr
 	}
-	if err := k.path.Verify(); err != nil { // a sysctl or a security module may forbid it at any time
-		return err
+	if err := k.refusal.Load(); err != nil {
+		return *err
 	}
 	switch s := k.Addresses.KernelState(); {
 	case s.KernelPath:
@@ -142,6 +143,7 @@ func (k *KernelPath) Run(ctx context.Context) {
 		var again <-chan time.Time
 		if k.started.Load() && k.loadErr == nil {
 			k.followInterfaces()
+			k.verify()
 			again = time.After(ticks.Until(checkInterval))
 		}
 		select {
@@ -150,6 +152,16 @@ func (k *KernelPath) Run(ctx context.Context) {
 		case <-again:
 		case <-ctx.Done():
 		}
+	}
+}
+
+// verify notes whether the table can still be written. A sysctl or a security module may forbid that
+// at any time.
+func (k *KernelPath) verify() {
+	if err := k.path.Verify(); err == nil {
+		k.refusal.Store(nil)
+	} else if k.refusal.Swap(&err) == nil {
+		k.Log.Warn("TCP connections will not survive this node", "err", err)
 	}
 }
 
