@@ -36,7 +36,8 @@ type unprotected struct {
 
 	mu        sync.Mutex                 // guards the rest
 	published map[loopConnID]*socketPair // nil: one sweep has seen it
-	lost      []inet.Flow
+	lost      map[inet.Flow]bool         // until their peers have been challenged throughout one term
+	terms     int                        // begun so far
 }
 
 // socketPair is the client's and the server's side of a connection. Either may be zero.
@@ -152,21 +153,42 @@ func (u *unprotected) withdrawAll(s *survivalTable) {
 	u.replace(s, nil)
 }
 
-// inherit begins a term, in which nothing is published yet, with the sockets that were lost.
+// inherit begins a term, in which nothing is published yet, with the sockets that were lost. They
+// stay published until they are challenged, since this node may lose the addresses before that.
 func (u *unprotected) inherit(s *survivalTable, lost []inet.Flow) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.replace(s, nil)
-	u.lost = lost
+	if u.terms++; u.lost == nil {
+		u.lost = map[inet.Flow]bool{}
+	}
+	for _, flow := range lost {
+		u.lost[flow] = true
+	}
+	for flow := range u.lost {
+		s.publish(recordKey(kindUnprotected, flow), nil)
+	}
 	u.inherited.Send()
+}
+
+// forgetLost withdraws the lost sockets, unless another term has begun.
+func (u *unprotected) forgetLost(s *survivalTable, term int) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if term != u.terms {
+		return
+	}
+	for flow := range u.lost {
+		s.withdraw(recordKey(kindUnprotected, flow))
+	}
+	u.lost = nil
 }
 
 // challengeLost makes the peers of the lost sockets send a packet. That does a living connection no
 // harm.
 func (e *engine) challengeLost(ctx context.Context) {
 	e.unprotected.mu.Lock()
-	lost := e.unprotected.lost
-	e.unprotected.lost = nil
+	lost, term := slices.Collect(maps.Keys(e.unprotected.lost)), e.unprotected.terms
 	e.unprotected.mu.Unlock()
 	if len(lost) == 0 {
 		return
@@ -191,6 +213,9 @@ func (e *engine) challengeLost(ctx context.Context) {
 				_ = e.survival.path.Load().Challenge(flow, e.sideOf(flow)) // its peer's own timeout remains
 			}
 		}
+	}
+	if e.isServing() {
+		e.unprotected.forgetLost(&e.survival, term)
 	}
 }
 

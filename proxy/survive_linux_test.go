@@ -689,11 +689,17 @@ func TestIdlePeersOfALostConnectionAreReset(t *testing.T) {
 				}
 			})
 		})
-		first.handTo(heir)
+		brief := lab.node() // it inherits, and fails before it can send
+		must(t, brief.MirrorAll(first.records(kindUnprotected)))
+		first.SetMode(Standby)
+		first.listen(loopback)
+		brief.Inherit()
+		brief.handTo(heir)
 		awaitReset(t, c)
 		if err := <-ends; !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("the server got %v, want a reset", err)
 		}
+		eventually(t, "the sockets are withdrawn", func() bool { return len(heir.records(kindUnprotected)) == 0 })
 	})
 }
 

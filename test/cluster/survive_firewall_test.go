@@ -56,7 +56,7 @@ func TestFirewallOfTheHeirKnowsTheHoldersFlows(t *testing.T) {
 	stream("before the failure")
 
 	holder := s.holder(t)
-	s.ask(t, holder, "debug", "2") // a connection that is dumped is not promoted
+	s.ask(t, holder, "debug", "3") // a connection that is dumped is not promoted
 	lost := s.connect()
 	must(t, errors.Join(lost.client.SetKeepAlive(false), lost.server.SetKeepAlive(false)))
 	s.awaitRecords(t, 3, s.Nodes...)
