@@ -50,10 +50,11 @@ func (s *sources) isOnNode(peer netip.AddrPort) bool {
 	return all != nil && (*all)[peer.Addr().Unmap()]
 }
 
-// SurvivalServers returns the addresses of the servers of all services with `survive`.
-func SurvivalServers(view *state.View) (all []netip.Addr) {
+// ServersOfVirtualSources returns the addresses of the servers whose connections may come from a
+// virtual address, by `survive` or by `source`.
+func ServersOfVirtualSources(view *state.View, virtual []netip.Addr) (all []netip.Addr) {
 	for _, sv := range view.Services {
-		if sv.Survive {
+		if sv.Survive || slices.Contains(virtual, sv.Source) {
 			all = append(all, serverAddrs(sv)...)
 		}
 	}

@@ -49,7 +49,8 @@ func (m *member) openSurvival() {
 	m.records.Subscribe(records.Surviving, m.survival)
 	locator, _ := fence.(survive.Locator)
 	m.survey = survive.NewSurvey(survive.SurveyConfig{
-		Cluster: m.node, Kernel: m.kernelPath, Locator: locator, SetOnNodes: m.proxy.SetOnNodes, Withhold: m.survival.Withhold,
+		Cluster: m.node, Kernel: m.kernelPath, Locator: locator,
+		SetOnNodes: m.proxy.SetOnNodes, ResetTowardsHolder: m.proxy.ResetTowardsHolder, Withhold: m.survival.Withhold,
 		Call: func(ctx context.Context, peer cluster.ID, request []byte) ([]byte, error) {
 			return m.records.Call(ctx, peer, records.Surviving, request)
 		},
@@ -61,7 +62,9 @@ func (m *member) openSurvival() {
 func (m *member) configureSurvival(v *state.View) {
 	needs := m.survivalNeeds(v)
 	m.survival.SetNeeds(needs)
-	m.survey.Configure(needs, proxy.SurvivalServers(v))
+	if m.owner.HasAddresses() {
+		m.survey.Configure(needs, proxy.ServersOfVirtualSources(v, virtualAddrs(m.local.Load())))
+	}
 }
 
 // survivalNeeds returns what the services of v need on this node.

@@ -34,9 +34,10 @@ type SurveyConfig struct {
 	Locator Locator // nil: this node has no virtual address in its kernel
 	// Call sends a request to another node's Survey.Answer.
 	Call func(ctx context.Context, peer cluster.ID, request []byte) ([]byte, error)
-	// SetOnNodes and Withhold get the results, see proxy.Proxy.SetOnNodes and Keeper.Withhold.
-	SetOnNodes func(map[netip.Addr]bool)
-	Withhold   func(bool)
+	// These get the results, see the methods of proxy.Proxy and Keeper.
+	SetOnNodes         func(map[netip.Addr]bool)
+	ResetTowardsHolder func([]netip.Addr)
+	Withhold           func(bool)
 }
 
 // A Survey asks the other nodes which connections they could not inherit: those with a peer on
@@ -65,7 +66,7 @@ type answer struct {
 // NewSurvey returns a Survey. It starts nothing.
 func NewSurvey(c SurveyConfig) *Survey { return &Survey{cfg: c, wake: wait.NewSignal()} }
 
-// Configure follows the settings. servers are those of the services with `survive`.
+// Configure follows the settings. servers are those that may get connections from a virtual address.
 func (s *Survey) Configure(n Needs, servers []netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,21 +76,42 @@ func (s *Survey) Configure(n Needs, servers []netip.Addr) {
 	}
 }
 
-// Run asks until ctx ends. Without a service that has `survive`, it only waits.
+// Run asks until ctx ends. Without such servers, it only waits.
 func (s *Survey) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		var again <-chan time.Time
-		if q, needed := s.question(); needed {
-			heirs := slices.DeleteFunc(slices.Clone(s.cfg.Cluster.Status().Members), func(m cluster.MemberStatus) bool { return m.Role == cluster.RoleWitness })
-			s.conclude(heirs) // a node that does not respond must not delay what is known already
-			s.askAll(ctx, heirs, q)
-			s.conclude(heirs)
-			again = time.After(max(ticks.Until(surveyInterval), time.Duration(len(q.Servers))*routeInterval))
+		q, needed := s.question()
+		if !needed {
+			select {
+			case <-s.wake:
+			case <-ctx.Done():
+			}
+			continue
 		}
+		members := s.possibleHolders()
+		s.conclude(members) // a node that does not respond must not delay what is known already
+		s.resetStranded(members)
+		s.askAll(ctx, members, q)
+		s.conclude(members)
+		s.awaitChange(ctx, members, max(surveyInterval, time.Duration(len(q.Servers))*routeInterval))
+	}
+}
+
+func (s *Survey) possibleHolders() []cluster.MemberStatus {
+	return slices.DeleteFunc(slices.Clone(s.cfg.Cluster.Status().Members), func(m cluster.MemberStatus) bool { return m.Role == cluster.RoleWitness })
+}
+
+// awaitChange waits until the settings or the state of a member change, for at most the given time.
+func (s *Survey) awaitChange(ctx context.Context, members []cluster.MemberStatus, most time.Duration) {
+	same := func(a, b cluster.MemberStatus) bool {
+		return a.ID == b.ID && a.Alive == b.Alive && a.Eligible == b.Eligible && a.Drained == b.Drained && a.Holding == b.Holding && a.Draining == b.Draining
+	}
+	for end := time.Now().Add(most); time.Now().Before(end) && slices.EqualFunc(members, s.possibleHolders(), same); {
 		select {
+		case <-time.After(ticks.Until(checkInterval)):
 		case <-s.wake:
-		case <-again:
+			return
 		case <-ctx.Done():
+			return
 		}
 	}
 }
@@ -100,7 +122,7 @@ func (s *Survey) question() (q question, needed bool) {
 	s.mu.Lock()
 	needs, servers := s.needs, s.servers
 	s.mu.Unlock()
-	if !needs.Table {
+	if len(servers) == 0 {
 		return q, false
 	}
 	own, _, _ := s.locate(nil) // at worst the question is longer
@@ -154,18 +176,36 @@ func (s *Survey) conclude(members []cluster.MemberStatus) {
 	var anyStandby, anyKernel bool
 	for _, m := range members {
 		a, known := s.answers[m.ID]
-		onNodes[m.Addr.Addr().Unmap()] = true
-		for _, addr := range a.Hosted {
+		for _, addr := range s.hostedBy(m) {
 			onNodes[addr] = true
 		}
 		if known && m.Alive && !m.Self && !m.Drained {
 			anyStandby, anyKernel = true, anyKernel || !a.NoKernel
 		}
 	}
-	delete(onNodes, netip.Addr{})
 	s.cfg.SetOnNodes(onNodes)
 	if anyStandby {
 		s.cfg.Withhold(!anyKernel)
+	}
+}
+
+// hostedBy returns the addresses that are known to be on a member's machine, in a new slice.
+func (s *Survey) hostedBy(m cluster.MemberStatus) []netip.Addr {
+	all := slices.Clone(s.answers[m.ID].Hosted)
+	if m.Addr.IsValid() {
+		all = append(all, m.Addr.Addr().Unmap())
+	}
+	return all
+}
+
+// resetStranded ends what this node cannot drain because the server is on the holder. An address
+// that both machines have, like that of a container bridge, means this one.
+func (s *Survey) resetStranded(members []cluster.MemberStatus) {
+	self := slices.IndexFunc(members, func(m cluster.MemberStatus) bool { return m.Self && m.Draining })
+	holder := slices.IndexFunc(members, func(m cluster.MemberStatus) bool { return !m.Self && m.Holding })
+	if self >= 0 && holder >= 0 {
+		own := s.hostedBy(members[self])
+		s.cfg.ResetTowardsHolder(slices.DeleteFunc(s.hostedBy(members[holder]), func(a netip.Addr) bool { return slices.Contains(own, a) }))
 	}
 }
 

@@ -8,8 +8,26 @@ import (
 	"pen/proxy/kernelpath"
 )
 
+// A connection is stranded when its packets can no longer reach this node, because its virtual address
+// was removed or has moved to its server's machine. Its peers would wait for their own timeouts.
+
+// ResetTowardsHolder is for a draining node. It resets the connections from a virtual address to
+// these addresses of the holder, whose replies the holder's kernel takes for its own.
+func (p *Proxy) ResetTowardsHolder(addrs []netip.Addr) {
+	e := p.engine
+	e.onAllLoops(func(l *loop) {
+		l.conns.all(func(c *conn) {
+			fd := c.half[serverSide].fd
+			if e.movedAway.Load() && fd >= 0 && c.server != nil && slices.Contains(addrs, c.server.Addr().Addr()) && e.sources.isVirtual(sock.LocalAddr(fd).Addr()) {
+				l.setCause(c, ServerUnreachable)
+				l.abort(c)
+			}
+		})
+	})
+}
+
 // resetOnRemoved resets the connections that use one of the addresses, unless it is still a virtual
-// one. Once the kernel has lost the address they would stall, and no reset could be sent.
+// one. No reset could be sent once the kernel has lost the address.
 func (e *engine) resetOnRemoved(addrs []netip.Addr) {
 	removed := slices.DeleteFunc(slices.Clone(addrs), e.sources.isVirtual)
 	if len(removed) == 0 {
