@@ -253,3 +253,19 @@ func (s flowServer) awaitRouteTo(t *testing.T, addr netip.Addr) {
 		return err == nil
 	})
 }
+
+func TestFlowOfAClientOnANodeIsNotPublished(t *testing.T) {
+	needNativeSockets(t)
+	if !inOwnNetwork(t) {
+		return
+	}
+	newFlowServer(t, "127.0.0.3:9000")
+	n := newFlowNode(t, local4, 1, "127.0.0.3:9000", state.Set{Option: state.OptSource, Value: state.Text(local4.String())})
+	n.SetMode(Serving)
+	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(local4, 53)))
+	must(t, err)
+	defer c.Close()
+	n.SetOnNodes(map[netip.Addr]bool{c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap(): true})
+	c.Write([]byte("hello"))
+	eventually(t, reasonOnNode, func() bool { return n.SurvivalStats("").Unprotected[reasonOnNode] == 1 })
+}
