@@ -42,7 +42,7 @@ func noDefaultRoute(m *machine) (all []facts.Problem, err error) {
 
 func (m *machine) hasDefaultRoute(ipv6 bool) (bool, error) {
 	if m.routing != nil {
-		return m.routing.LacksDefaultRoute == nil || !m.routing.LacksDefaultRoute(ipv6), nil
+		return !m.routing.LacksDefaultRoute(ipv6), nil
 	}
 	return vip.HasDefaultRoute(ipv6)
 }

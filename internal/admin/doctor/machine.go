@@ -32,9 +32,6 @@ func newMachine(l *config.Local, v *state.View) *machine {
 
 // read returns the content of a file in /proc, without surrounding white space.
 func (m *machine) read(name string) (string, error) {
-	if m.routing != nil {
-		return m.routing.Proc(name)
-	}
 	b, err := os.ReadFile(filepath.Join(m.proc, name))
 	return strings.TrimSpace(string(b)), err
 }
@@ -61,9 +58,6 @@ type link struct {
 }
 
 func (m *machine) links() (all []link, err error) {
-	if m.routing != nil {
-		return m.routing.links(), nil
-	}
 	interfaces, err := net.Interfaces()
 	if err != nil {
 		return nil, err
