@@ -41,6 +41,7 @@ type clusterStatus struct {
 
 	Survival *clusterSurvival `json:"survival,omitempty"` // nil: see holderSurvival
 
+	unmet     error  // a fault of this node, which its row hides while it lacks the settings
 	onePasses bool   // `track_expect one`
 	keyFile   string // of `cluster_key`
 	unit      string // of systemd
@@ -71,7 +72,7 @@ type vipStatus struct {
 func (h *Handler) clusterStatus() *clusterStatus {
 	v, self := h.State.View(), h.selfStatus()
 	s := &clusterStatus{Now: time.Now(), NodeStatus: h.node.Status(), Services: len(v.Services), KnowsSettings: self.Role.KnowsSettings(), Fallback: self.Fallback, Anycast: self.Anycast}
-	s.anycast = len(h.Local().Anycast) > 0
+	s.anycast, s.unmet = len(h.Local().Anycast) > 0, self.Readiness.UnmetByFault()
 	for _, service := range v.Services {
 		s.Clients += service.Clients().Len()
 	}

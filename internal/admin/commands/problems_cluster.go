@@ -94,7 +94,11 @@ func (s *clusterStatus) memberProblems(m *cluster.MemberStatus, virtual bool) (a
 		if !m.Heard.IsZero() {
 			text = "has not responded for " + facts.Span(int64(s.Now.Sub(m.Heard)/time.Second))
 		}
-		add(facts.NodeDown, text, lessRedundancy, fmt.Sprintf("on %s: systemctl status pen; if the node is gone for good: penctl cluster remove %[1]s", name))
+		fix := "on " + name + ": systemctl status pen"
+		if s.Quorum { // otherwise the quorum's problem names the way out
+			fix += "; if the node is gone for good: penctl cluster remove " + name
+		}
+		add(facts.NodeDown, text, lessRedundancy, fix)
 	case m.Role == cluster.RoleAbsent:
 		add(facts.NodeDown, "has not joined the cluster", lessRedundancy, fmt.Sprintf("penctl cluster on %s shows what it waits for", name))
 	case virtual && !m.Eligible && !m.Drained && m.Role != cluster.RoleWitness && !s.failsAsExpected(m):

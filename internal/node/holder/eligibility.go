@@ -103,5 +103,13 @@ func Starting(err error) error { return startingError{err} }
 
 type startingError struct{ error }
 
+// UnmetByFault returns Unmet, unless that is only because the node has just started.
+func (r Readiness) UnmetByFault() error {
+	if _, starting := errors.AsType[startingError](r.Unmet); starting {
+		return nil
+	}
+	return r.Unmet
+}
+
 // ErrNotOpen is the Starting error of the data plane.
 var ErrNotOpen = Starting(errors.New("the listeners are not open yet"))
