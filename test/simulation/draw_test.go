@@ -1,0 +1,106 @@
+package simulation
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+)
+
+// A theme is a few steps that belong together. A history has only some of the themes, so that their
+// steps meet often.
+type theme struct {
+	needs string // one of these features of the site
+	// What is drawn, separated by commas. NODE stands for any node or role.
+	steps string
+}
+
+const (
+	anySite   = "pair trio witness"
+	oneServes = "arp route exec"
+)
+
+var (
+	power  = theme{anySite, "power-off NODE, power-off NODE, kill NODE, stop NODE, restart NODE, start any, start all"}
+	faults = []theme{
+		{anySite, "isolate NODE, reconnect any"},
+		{anySite, "cut-from-next NODE, cut-from-next NODE, heal-cuts"},
+		{anySite, "switch-primary, switch-primary, stop-replica"},
+		{anySite, "renumber, renumber, fail-dns, repair-dns"},
+		{oneServes, "lose-servers NODE, lose-servers holder, regain-servers all"},
+		{anySite, "lose-route NODE, regain-route any"},
+		{"pair", "restart NODE, follow-advice"},
+		{"trio witness", "replace NODE, old-file NODE"},
+	}
+	// A site with such a feature always has its faults.
+	faultsOfFeatures = []theme{
+		{"exec", "lose-token NODE, lose-token standby, regain-token any"},
+		{"track", "fail-check NODE, fail-check all, hang-check NODE, pass-check any, correct-check all"},
+		{"track-one", "pass-only NODE"},
+		{"acme", "fail-orders, fail-downloads, silence-ari, repair-ca, wait 40s"},
+		{"survive", "count-survivors holder"},
+		{"growing", "add-peer all, add-peer all, start-third, start-third, old-file NODE"},
+	}
+	operations = []theme{
+		{oneServes, "transfer NODE, transfer-to standby"},
+		{anySite, "drain NODE, drain holder, undrain any, switch-off NODE"},
+		{anySite, "upgrade all, upgrade NODE"},
+		{anySite, "change NODE"},
+		{oneServes, "add-vip all"},
+		{anySite, "timing-vm NODE, timing-wan all"},
+	}
+)
+
+const (
+	nodes  = "holder, holder, standby, standby, n1, n2, n3, draining"
+	pauses = ", , wait 1ms, wait 30ms, wait 400ms, wait 1s, wait 2s, wait 5s, " +
+		"await member alive, await leader, await answers true, await answers false"
+)
+
+// draw returns the script of a seed.
+func draw(seed uint64) script {
+	r := rand.New(rand.NewPCG(seed, 0))
+	pick := func(list string) string {
+		all := strings.Split(list, ", ")
+		return all[r.IntN(len(all))]
+	}
+	features := drawFeatures(pick)
+	some := func(all []theme, n int) []theme {
+		all = slices.DeleteFunc(slices.Clone(all), func(t theme) bool {
+			return !slices.ContainsFunc(strings.Fields(t.needs), func(f string) bool { return slices.Contains(features, f) })
+		})
+		r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+		return all[:min(n, len(all))]
+	}
+	planned := some(operations, 2)
+	mixed := slices.Concat([]theme{power}, some(faults, 2), some(faultsOfFeatures, len(faultsOfFeatures)), planned[:1])
+	lines := script{"site " + strings.Join(features, " ")}
+	for range 3 {
+		themes, n := mixed, 1+r.IntN(5)
+		if r.IntN(3) == 0 {
+			themes, n = planned, 1+r.IntN(2)
+		}
+		for range n {
+			lines = append(lines, strings.Replace(pick(themes[r.IntN(len(themes))].steps), "NODE", pick(nodes), 1), pick(pauses))
+		}
+		lines[len(lines)-1] = "rest"
+	}
+	return slices.DeleteFunc(lines, func(line string) bool { return line == "" })
+}
+
+func drawFeatures(pick func(string) string) []string {
+	size, way := pick("pair, pair, trio, trio, witness"), pick("arp, arp, arp, arp, route, exec, anycast")
+	// A history costs CPU time in proportion to its heartbeats.
+	all := []string{size, way, pick(strings.Repeat("wan, ", 34) + "vm, vm, vm, vm, lan, fast"), pick(", , , , , acme")}
+	if way == "anycast" {
+		all = append(all, pick(", track"))
+	} else {
+		all = append(all, pick(", , track, track-one"), pick(", preempt"))
+	}
+	if way == "arp" {
+		all = append(all, pick(", , survive"))
+	}
+	if way == "arp" && size == "pair" {
+		all = append(all, pick(", , , , hold, growing"))
+	}
+	return strings.Fields(strings.Join(all, " "))
+}

@@ -1,0 +1,343 @@
+package simulation
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// An invariant is a promise of the manual. README.md spells them out.
+type invariant string
+
+const (
+	oneHolder     invariant = "1 one holder"
+	checkBound    invariant = "2 bound of track"
+	durable       invariant = "3 commands"
+	plannedIsSafe invariant = "4 planned steps"
+	served        invariant = "5 served"
+	follows       invariant = "6 follows"
+	pointsAtIt    invariant = "7 notify and provider"
+	ordersEnd     invariant = "8 orders end"
+	quiet         invariant = "9 quiet"
+	reported      invariant = "10 reported"
+	adviceWorks   invariant = "11 advice"
+	survives      invariant = "12 survival"
+
+	runs invariant = "unexpected exit"
+)
+
+// demand ends the history unless ok.
+func (s *site) demand(i invariant, ok bool, format string, args ...any) {
+	if !ok {
+		s.end(string(i), fmt.Sprintf(format, args...))
+	}
+}
+
+// eventually demands that fault returns "" by the deadline.
+func (s *site) eventually(i invariant, deadline time.Time, fault func() string) {
+	began := time.Now()
+	for why := fault(); why != ""; why = fault() {
+		if !time.Now().Before(deadline) {
+			for _, m := range s.all((*machine).runs) {
+				m.do("cluster")
+			}
+			s.end(string(i), why)
+		}
+		s.sleep(max(time.Second, time.Since(began)/10))
+	}
+}
+
+// judgeAnswers is called at every change of a kernel or the network.
+func (s *site) judgeAnswers() {
+	if s.isSplit() {
+		s.splitAt = time.Now()
+	}
+	all := s.all((*machine).answers)
+	s.demand(oneHolder, len(all) < 2 || s.is("anycast") || time.Since(s.splitAt) < reunion, "%v answer", all)
+	for _, m := range all {
+		s.demand(checkBound, !s.tracks() || time.Since(m.lastPass) <= trackBound, "%s answers although its check fails", m)
+	}
+}
+
+// watchClients demands that planned steps leave no gap that a client's retransmission does not
+// bridge. It never returns.
+func (s *site) watchClients() {
+	const longestGap = 3 * time.Second
+	for range time.Tick(time.Second / 4) {
+		s.mu.Lock()
+		progress.Add(1)
+		if slices.ContainsFunc(s.entries(virtual[0]), func(m *machine) bool { return m.reachesServers() && !m.noRoute }) {
+			s.servedAt = time.Now()
+		}
+		s.demand(plannedIsSafe, !s.protected || time.Since(s.servedAt) <= longestGap, "clients are no longer served")
+		s.mu.Unlock()
+	}
+}
+
+// form starts a new cluster.
+func (s *site) form() {
+	for _, m := range s.all((*machine).isMember) {
+		m.start()
+	}
+	s.sleep(5 * time.Second)
+	s.eventually(served, s.deadline(), s.unserved)
+	s.endRest()
+}
+
+// rest leaves every fault in place, and demands what the manual promises for them.
+func (s *site) rest() {
+	deadline := s.settle()
+	if s.repeatReloads() {
+		deadline = s.settle()
+	}
+	if s.followAdvice() {
+		deadline = s.settle()
+	}
+	s.eventually(follows, deadline, s.wrongServer)
+	s.judgeSessions()
+	if s.waitingUpgrade() != "" {
+		s.eventually(ordersEnd, s.deadline().Add(time.Minute), s.waitingUpgrade)
+		deadline = s.settle()
+	}
+	s.eventually(ordersEnd, deadline, s.waitingDrain)
+	s.eventually(follows, deadline.Add(2*time.Minute), s.missingCertificate)
+	s.eventually(pointsAtIt, deadline, s.wrongPointer)
+	s.eventually(durable, deadline, s.wrongSettings)
+	s.eventually(reported, deadline, s.unreported)
+	if all := s.all((*machine).answers); len(all) > 1 && !s.is("anycast") {
+		s.demand(oneHolder, !slices.ContainsFunc(all, func(m *machine) bool { return m.status().Quorum }), "%v answer, one with a quorum", all)
+	}
+	s.endRest()
+}
+
+func (s *site) endRest() {
+	s.dropBroken()
+	s.openSessions()
+	s.atRest, s.protected = true, s.isServed(virtual[0])
+}
+
+// settle waits until clients are served and nothing happens any more. It returns the time by which
+// everything else must be right.
+func (s *site) settle() time.Time {
+	const (
+		silence  = 5 * time.Second
+		noticing = 12 * time.Second // standbys test the servers every ten
+	)
+	began, deadline := time.Now(), s.deadline()
+	s.eventually(served, deadline, s.unserved)
+	s.eventually(quiet, deadline.Add(2*time.Minute), func() string {
+		if min(time.Since(began), time.Since(s.lastEventAt)) < silence || time.Since(s.faultAt) < noticing {
+			return "events go on: " + s.lastEvent
+		}
+		return ""
+	})
+	s.eventually(served, deadline, s.unserved)
+	return deadline
+}
+
+func (s *site) unserved() string {
+	for _, a := range virtual {
+		if able := s.all(func(m *machine) bool { return m.couldServe(a) }); len(able) > 0 && !s.isServed(a) {
+			return fmt.Sprintf("%s is not served, although %v could", a, able)
+		}
+	}
+	for _, m := range s.machines {
+		if s.is("anycast") && m.couldServe(virtual[0]) && !m.answers() {
+			return m.name + " does not announce"
+		}
+	}
+	return ""
+}
+
+// repeatReloads repeats those that were refused, and reports whether there were any. The files
+// differ only in local keywords, which need no quorum.
+func (s *site) repeatReloads() bool {
+	behind := s.all(func(m *machine) bool {
+		return m.runs() && m.loaded != m.file && !s.servers.dnsFails && m.status().Settled
+	})
+	for _, m := range behind {
+		reply, ok := m.reload()
+		s.demand(served, ok, "%s refuses to reload: %s", m, reply)
+	}
+	return len(behind) > 0
+}
+
+func (s *site) wrongServer() string {
+	for _, m := range s.entries(virtual[0]) {
+		if !m.isSound() || !m.hasQuorum() && s.is("anycast") { // "with the settings that it knows"
+			continue
+		}
+		got, want := s.serverThrough(m, virtual[0]), s.servers.addr(s.servers.primary)
+		if !got.IsValid() || s.servers.isReplica(got) || got != want && !s.servers.dnsFails {
+			return fmt.Sprintf("%s sends clients to %s instead of %s", m, got, want)
+		}
+		for _, c := range s.sessions {
+			if !c.datagrams && s.servers.isReplica(c.reply.Addr()) && c.works() {
+				return fmt.Sprintf("%s keeps a connection to the former primary", c.peer.machine)
+			}
+		}
+	}
+	return ""
+}
+
+func (s *site) missingCertificate() string {
+	for _, m := range s.entries(virtual[0]) {
+		if s.is("acme") && s.ca.failing == "" && m.isSound() && (m.hasQuorum() || !s.is("anycast")) && !s.hasCertificate(m) {
+			return m.name + " has no valid certificate"
+		}
+	}
+	return ""
+}
+
+// judgeSessions demands that planned steps have kept all connections, which only ARP can.
+func (s *site) judgeSessions() {
+	for _, c := range s.dropBroken() {
+		s.demand(plannedIsSafe, !s.protected || !s.is("arp"), "a session to %s is lost", c.remote)
+	}
+}
+
+// waitingUpgrade also ends the drains, for which an upgrade may wait an hour.
+func (s *site) waitingUpgrade() string {
+	if !s.isWhole() || !s.canSpareAVote() {
+		return ""
+	}
+	for _, m := range s.machines {
+		if m.runs() && m.upgrading && (!m.answers() || m.hasSuccessor()) {
+			for _, o := range s.all(func(o *machine) bool { return o.holds() && !o.answers() && s.is("arp") }) {
+				o.do("cluster close " + o.name)
+			}
+			return fmt.Sprintf("%s does not restart: %s", m, m.status().UpgradeWaits)
+		}
+	}
+	return ""
+}
+
+func (s *site) waitingDrain() string {
+	for _, m := range s.all((*machine).answers) {
+		if m.drained == yes && m.hasSuccessor() {
+			return m.name + " is drained, and keeps the address"
+		}
+	}
+	return ""
+}
+
+func (s *site) wrongPointer() string {
+	holders := s.all((*machine).answers)
+	for _, m := range s.all((*machine).runs) {
+		switch {
+		case m.answers() && s.is("exec") && !m.isSound():
+		case m.answers() != (m.notified == "holder"):
+			return fmt.Sprintf("%v answer, and the last notify on %s was %q", holders, m, m.notified)
+		case !m.answers() || s.is("anycast"):
+		case s.is("exec") && s.provider[virtual[0]] != m:
+			return fmt.Sprintf("%s holds, and the provider sends to %s", m, s.provider[virtual[0]])
+		case s.notifiedHolder != m && (!s.is("pair") || m.hears(s.notifiedHolder)):
+			return fmt.Sprintf("%s holds, and the last notify holder was on %s", m, s.notifiedHolder)
+		}
+	}
+	return ""
+}
+
+// wrongSettings looks for refused changes on all nodes, and for acknowledged ones on the holder and
+// in a whole cluster. A forced change is only on its own node until the pair meets.
+func (s *site) wrongSettings() string {
+	for _, m := range s.all((*machine).runs) {
+		current := s.isWhole() && m.hasQuorum() || m.answers() && !s.is("anycast")
+		for i, c := range s.changes {
+			reply, _ := m.ask(fmt.Sprint("acl ", i+1))
+			switch has := strings.Contains(reply, deniedClient); {
+			case has && c.applied == no:
+				return fmt.Sprintf("%s has change %d, which was refused", m, i+1)
+			case !has && c.applied == yes && current && (c.forcedOn == nil || c.forcedOn == m || s.isWhole()):
+				return fmt.Sprintf("%s lacks change %d", m, i+1)
+			}
+		}
+	}
+	return ""
+}
+
+// unreported demands a problem on every node if clients are not served, or would not be after the
+// holder's failure. monitoring.md excepts drained nodes, replicas, and a route that all nodes lack.
+func (s *site) unreported() string {
+	hasSpare := s.any(func(m *machine) bool { return m.answers() && s.isWhole() && m.hasSuccessor() })
+	intended := s.isWhole() && s.any((*machine).answers) && s.is("track-one") ||
+		s.any(func(m *machine) bool { return m.drained != no || m.noRoute || m.noToken })
+	if s.isServed(virtual[0]) && (hasSpare || intended) || s.any(func(m *machine) bool { return m.answers() && m.noRoute }) {
+		return ""
+	}
+	for _, m := range s.all((*machine).runs) {
+		// The replica fails its check all the time.
+		if !slices.ContainsFunc(m.problems(), func(p problem) bool { return p.Kind != "server_down" }) {
+			return m.name + " reports no problem"
+		}
+	}
+	return ""
+}
+
+var (
+	adviceInTable = regexp.MustCompile("(?m)^address: .*`(cluster [^`]+)`")
+	adviceForLoss = regexp.MustCompile(`penctl (cluster remove (\S+))`)
+)
+
+// followAdvice runs the command that the table recommends to the only running node, and reports
+// whether there was one.
+func (s *site) followAdvice() bool {
+	running := s.all((*machine).runs)
+	if len(running) != 1 || running[0].stopping {
+		return false
+	}
+	m := running[0]
+	table, _ := m.ask("cluster")
+	advice := adviceInTable.FindStringSubmatch(table)
+	if advice == nil {
+		return false
+	}
+	takeover := advice[1] == "cluster takeover"
+	m.ordered = m.ordered || takeover
+	reply, ok := m.do(advice[1])
+	s.demand(adviceWorks, ok && (!takeover || m.answers()), "%s recommends %s, and replies: %s", m, advice[1], reply)
+	m.drained = no
+	return true
+}
+
+// removeLost ends a history: a node that does not run is gone for good.
+func (s *site) removeLost() {
+	s.protected = false
+	for _, m := range s.all((*machine).runs) {
+		for _, p := range m.problems() {
+			advice := adviceForLoss.FindStringSubmatch(p.Fix)
+			if advice != nil && s.any(func(o *machine) bool { return o.name == advice[2] && !o.runs() }) {
+				reply, ok := m.do(advice[1])
+				s.demand(adviceWorks, ok, "%s recommends %s, and replies: %s", m, advice[1], reply)
+				return
+			}
+		}
+	}
+}
+
+// countSurvivors cuts the holder's power, and compares the flows that go on with what it has said.
+func countSurvivors(m *machine) {
+	s := m.site
+	flows := func() (n int) {
+		s.dropBroken()
+		for _, c := range s.sessions {
+			if c.datagrams {
+				n++
+			}
+		}
+		return n
+	}
+	before, said := flows(), m.status().Survival
+	total := said.Protected
+	for _, n := range said.Unprotected {
+		total += n
+	}
+	s.demand(survives, total >= before, "%s counts %d of %d flows", m, total, before)
+	powerOff(m)
+	s.settle()
+	// It also counts flows whose clients have given up.
+	lost := before - flows()
+	s.demand(survives, lost <= total-said.Protected, "%s has said that %d of %d flows would survive, and %d are lost", m, said.Protected, total, lost)
+}

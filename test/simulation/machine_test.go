@@ -1,0 +1,185 @@
+package simulation
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing/synctest"
+	"time"
+
+	"pen/internal/admin/control"
+	"pen/internal/admin/doctor"
+	"pen/internal/base/inet"
+	"pen/internal/config"
+	"pen/internal/daemon"
+	"pen/internal/host/program"
+)
+
+// A machine is the truth about a node.
+type machine struct {
+	*process // the latest; dead if pen does not run
+	name     string
+	file     file
+	disk     int // numbers its data directories
+
+	off, isolated, noServers, noRoute, noToken bool
+	cutFrom                                    map[*machine]bool
+	brokenCheck                                int // see file.check; 0: none
+	checkHangs                                 bool
+	drained                                    knowledge
+}
+
+// A process is one run of pen.
+type process struct {
+	*kernel
+	handle        control.Handler
+	terminate     func()
+	started       time.Time
+	first, loaded file // at its start, and since its last reload
+
+	lastPass                     time.Time // of its tracked check
+	notified                     string
+	stopping, upgrading, ordered bool // by SIGTERM, `upgrade` and `cluster takeover`
+}
+
+// A file is what differs between the configuration files of a site.
+type file struct {
+	peers, vips int
+	timing      string
+	check       int // the argument of the tracked program
+}
+
+func (m *machine) String() string  { return m.name }
+func (m *machine) path() string    { return filepath.Join(m.site.dir, m.name+".conf") }
+func (m *machine) dataDir() string { return fmt.Sprintf("%s/%s.%d", m.site.dir, m, m.disk) }
+
+func (m *machine) writeFile() {
+	s, f := m.site, m.file
+	var text bytes.Buffer
+	add := func(wanted bool, lines string, args ...any) {
+		if wanted {
+			fmt.Fprintf(&text, strings.ReplaceAll(lines, "; ", "\n")+"\n", args...)
+		}
+	}
+	peers := []string{"10.0.0.1:prio=3", "10.0.0.2:prio=2", "10.0.0.3:prio=1"}
+	if s.is("witness") {
+		peers[2] = "10.0.0.3:witness"
+	}
+	add(true, "cluster shop; cluster_key key; data_dir %s; self %s; peers %s", m.dataDir(), m.addr, strings.Join(peers[:f.peers], " "))
+	add(true, "timing %s; notify %s/notify; drain_timeout 3; resolve 8", f.timing, s.dir)
+	for _, a := range virtual[:f.vips] {
+		add(s.is("arp"), "vip %s/24", a)
+		add(s.is("route") || s.is("exec"), "vip %s/32", a)
+		add(s.is("anycast"), "anycast %s", a)
+	}
+	add(s.is("route") || s.is("anycast"), "announce route 112")
+	add(s.is("exec"), "announce exec %s/provider", s.dir)
+	add(f.peers == 2 && !s.hasFallback() && !s.is("anycast"), "quorum_loss hold")
+	add(s.is("preempt"), "preempt 3")
+	add(s.tracks(), "track exec %s/check %d", s.dir, f.check)
+	add(s.is("track-one"), "track_expect one")
+	add(s.is("acme"), "acme_account admin@shop.test; acme_server https://ca.test/directory")
+	add(true, "listen 80; health http /; health_interval 2; health_all_down refuse; on_down reset")
+	add(true, "server 0 address db0.test. port 80; server 1 address db1.test. port 80")
+	add(s.is("acme"), "service tls; listen 443; acme shop.test; server 0 address %s port 80", streamServer.Addr())
+	add(s.is("survive"), "service stream; protocol udp; listen 90; survive; idle_timeout 9000; source %s; server 0 address %s port 90", virtual[0], streamServer.Addr())
+	must(os.WriteFile(m.path(), text.Bytes(), 0o600))
+}
+
+func newProcess(k *stack) *process {
+	f := k.machine.file
+	return &process{kernel: &kernel{stack: k, forwards: map[inet.Flow]forward{}}, started: time.Now(), first: f, loaded: f}
+}
+
+// start switches the machine on, and returns when pen serves.
+func (m *machine) start() {
+	s := m.site
+	m.writeFile()
+	line, err := config.ParseArgs([]string{"-f", "-F", m.path()})
+	must(err)
+	p := newProcess(s.newStack(m, m.addr))
+	ctx, terminate := context.WithCancel(program.WithRunner(context.Background(), p.runProgram))
+	m.process, m.off, p.terminate = p, false, terminate
+	serves, restarts := make(chan struct{}), false
+	host := daemon.Host{
+		Name: m.name, Cluster: p.stack, Traffic: p.stack, CA: p, Kernel: p.configure,
+		Routing: &doctor.Routing{LacksDefaultRoute: func(bool) bool { defer s.lock()(); return m.noRoute }},
+		Control: func(h control.Handler) { p.handle = h; close(serves) },
+		Restart: func() { restarts = true },
+	}
+	go func() {
+		err := daemon.Run(ctx, daemon.Config{Line: line, Version: "simulated", Stdout: io.Discard, Stderr: p, Host: host})
+		defer s.lock()()
+		if p.dead {
+			return
+		}
+		s.demand(runs, err == nil && (restarts || p.stopping), "%s exits: %v", m, err)
+		if p.die(); !p.stopping {
+			m.start()
+		}
+	}()
+	s.rewire()
+	s.unlocked(func() { <-serves })
+}
+
+// kill cuts the process off from everything, and leaves it to end with a data directory of its own.
+func (m *machine) kill() {
+	m.site.unlocked(synctest.Wait)
+	m.die()
+	from := m.dataDir()
+	m.disk++
+	must(filepath.WalkDir(from, func(path string, entry fs.DirEntry, err error) error {
+		must(err)
+		to := m.dataDir() + strings.TrimPrefix(path, from)
+		if entry.IsDir() {
+			return os.Mkdir(to, 0o700)
+		}
+		data, err := os.ReadFile(path)
+		must(err)
+		return os.WriteFile(to, data, 0o600)
+	}))
+	m.terminate()
+}
+
+// Write takes the log.
+func (p *process) Write(b []byte) (int, error) {
+	defer p.site.lock()()
+	for line := range strings.Lines(string(b)) {
+		if !p.dead {
+			_, text, _ := strings.Cut(strings.TrimSpace(line), ": ") // after the time
+			p.site.event(p.machine, "%s", text)
+		}
+	}
+	return len(b), nil
+}
+
+// ask returns the reply to a command, and whether it was accepted.
+func (m *machine) ask(command string) (reply string, ok bool) {
+	var b strings.Builder
+	handle := m.handle
+	if handle == nil {
+		return "it is restarting", false
+	}
+	m.site.unlocked(func() { handle(context.Background(), control.Peer{UID: -1, Level: control.All}, command, &b) })
+	return strings.TrimSpace(b.String()), !strings.HasPrefix(b.String(), control.Refusal)
+}
+
+// do is ask for a command that belongs in the trace.
+func (m *machine) do(command string) (reply string, ok bool) {
+	reply, ok = m.ask(command)
+	m.site.trace("%s $ %s: %s", m, command, reply)
+	return reply, ok
+}
+
+func (m *machine) reload() (reply string, ok bool) {
+	m.writeFile()
+	if reply, ok = m.do("reload"); ok {
+		m.loaded = m.file
+	}
+	return reply, ok
+}

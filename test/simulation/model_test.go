@@ -1,0 +1,161 @@
+package simulation
+
+import (
+	"encoding/json"
+	"net/netip"
+	"time"
+)
+
+// This file says what the manual promises for the present faults.
+
+// knowledge is what the operator knows of a command's effect.
+type knowledge int
+
+const (
+	no knowledge = iota
+	maybe
+	yes
+)
+
+// memory is what the model keeps of a history.
+type memory struct {
+	changes   []change
+	splitAt   time.Time // when a pair was last split
+	grown     bool      // a pair's third node has been started
+	atRest    bool      // no step since the last rest
+	protected bool      // clients were served at the last rest, and all steps since were planned
+	faultAt   time.Time // of the last step that was not planned
+	servedAt  time.Time
+}
+
+// A change has filled the access list whose number follows its index.
+type change struct {
+	applied  knowledge
+	forcedOn *machine
+}
+
+var heartbeatTimeouts = map[string]time.Duration{"fast": time.Second / 10, "lan": time.Second / 5, "vm": time.Second / 2, "wan": time.Second}
+
+const (
+	trackBound = 5*time.Second + time.Second // track.md, "The bound", with the longest timing
+	lonelyWait = 30 * time.Second            // of a node that starts alone
+	reunion    = 5 * time.Second             // for a pair to hear each other again
+	// reaction covers an election, `resolve`, the servers' checks and a standby's tests of them.
+	reaction = 25 * time.Second
+	// longestPause is that between two moves for a fault, and between checks of a failed provider.
+	longestPause = 5 * time.Minute
+)
+
+func (m *machine) runs() bool           { return !m.dead }
+func (m *machine) isWitness() bool      { return m.site.is("witness") && m.name == "n3" }
+func (m *machine) passes() bool         { return m.loaded.check != m.brokenCheck }
+func (m *machine) reachesServers() bool { return !m.isolated && !m.noServers }
+func (m *machine) isMember() bool       { return m.name != "n3" || !m.site.is("pair") || m.site.grown }
+
+func (m *machine) wiredTo(o *machine) bool {
+	return m == o || !m.isolated && !o.isolated && !m.cutFrom[o]
+}
+
+func (m *machine) hears(o *machine) bool { return m != o && m.runs() && o.runs() && m.wiredTo(o) }
+
+func (s *site) hasFallback() bool { return s.is("pair") && s.is("arp") && !s.is("hold") }
+
+// isWhole reports whether all members run and hear each other.
+func (s *site) isWhole() bool {
+	return !s.any(func(m *machine) bool {
+		return m.isMember() && s.any(func(o *machine) bool { return o.isMember() && o != m && !m.hears(o) })
+	})
+}
+
+// isSplit reports whether both nodes of a pair may hold the address: cluster.md, "The remaining
+// risk", and the warning about `cluster takeover`.
+func (s *site) isSplit() bool {
+	a, b := s.machines[0], s.machines[1]
+	mayHold := func(m *machine) bool { return m.ordered || s.hasFallback() && !m.isolated }
+	return s.is("pair") && !a.wiredTo(b) && mayHold(a) && mayHold(b)
+}
+
+// hasQuorum reports whether m hears a majority. The third node of a pair may or may not have got
+// its vote, so there the replies decide.
+func (m *machine) hasQuorum() bool {
+	return m.site.any(func(o *machine) bool {
+		withNewcomer := m.site.grown && (m.name == "n3" || o.name == "n3")
+		return m.hears(o) && (!withNewcomer || m.status().Voters == 3 && o.status().Voters == 3)
+	})
+}
+
+// fallsBack reports whether m serves without the other node of a pair.
+func (m *machine) fallsBack() bool {
+	return m.site.hasFallback() && !m.site.grown && m.first.peers == 2
+}
+
+// canSpareAVote reports whether a whole cluster goes on without one of its nodes.
+func (s *site) canSpareAVote() bool {
+	return s.is("anycast") || s.machines[2].hasQuorum() || s.machines[0].fallsBack() && s.machines[1].fallsBack()
+}
+
+// isEligible reports whether m may hold the addresses, as far as it depends on m alone.
+func (m *machine) isEligible() bool {
+	return m.runs() && !m.stopping && !m.isWitness() && !m.isolated && m.passes() && m.drained == no
+}
+
+// isSound reports whether clients are served if m holds the addresses.
+func (m *machine) isSound() bool { return m.reachesServers() && !m.noRoute && !m.noToken }
+
+// couldServe reports whether m is permitted and able to serve an address.
+func (m *machine) couldServe(a netip.Addr) bool {
+	return m.isEligible() && m.isSound() && m.has(a) && (m.site.is("anycast") || m.fallsBack() || m.hasQuorum())
+}
+
+// hasSuccessor reports whether m could pass all its addresses on.
+func (m *machine) hasSuccessor() bool {
+	return m.site.any(func(o *machine) bool { return m.hears(o) && o.couldServe(m.addresses[len(m.addresses)-1]) })
+}
+
+// deadline returns when the cluster must have reacted to the steps so far.
+func (s *site) deadline() time.Time {
+	var wait time.Duration
+	for _, m := range s.all((*machine).runs) {
+		if !m.hasQuorum() {
+			wait = max(wait, lonelyWait-time.Since(m.started))
+		}
+		if at, failed := s.providerFailed[m]; failed && m.isSound() {
+			wait = max(wait, longestPause-time.Since(at))
+		}
+		if m.noRoute || m.loaded.vips < len(virtual) && s.any(func(o *machine) bool { return o.has(virtual[1]) }) {
+			wait = longestPause
+		}
+	}
+	return time.Now().Add(wait + reaction)
+}
+
+// status is a part of `cluster json`.
+type status struct {
+	Quorum, Settled bool
+	Voters          int
+	UpgradeWaits    string `json:"upgrade_waits"`
+	Survival        struct {
+		Protected   int
+		Unprotected map[string]int
+	}
+}
+
+func (m *machine) status() (s status) {
+	if reply, ok := m.ask("cluster json"); ok {
+		must(json.Unmarshal([]byte(reply), &s))
+	}
+	return s
+}
+
+type problem struct{ Kind, Text, Fix string }
+
+// problems returns the list that the status page, `doctor` and the alerts share.
+func (m *machine) problems() []problem {
+	reply, ok := m.ask("facts")
+	if !ok {
+		return []problem{{Text: reply}}
+	}
+	var facts struct{ Problems []problem }
+	must(json.Unmarshal([]byte(reply), &facts))
+	return facts.Problems
+}

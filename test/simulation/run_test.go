@@ -1,0 +1,142 @@
+package simulation
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"runtime/pprof"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A script is a line that describes the site, and the steps.
+type script []string
+
+func parse(text string) (s script) {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			s = append(s, line)
+		}
+	}
+	return s
+}
+
+func (s script) String() string { return strings.Join(s, "\n") }
+
+// The outcomes that are no invariant.
+const (
+	passed  = "passed"
+	crashed = "crashed"
+	stalled = "stalled" // virtual time stands still, as while a goroutine waits for a mutex
+)
+
+// A result is how a history has ended.
+type result struct {
+	Outcome, Detail string
+	Reached         map[string]int // how often each step has met each role
+	Virtual, cpu    time.Duration
+}
+
+const dirVariable = "PEN_SIMULATION_DIR"
+
+// run plays the script in a process of its own, so that a panic or a deadlock is an outcome like
+// any other.
+func (s script) run() (r result) {
+	dir, err := os.MkdirTemp("/dev/shm", "pen-simulation")
+	if err != nil {
+		dir, err = os.MkdirTemp("", "pen-simulation")
+	}
+	must(err)
+	defer os.RemoveAll(dir)
+	var log bytes.Buffer
+	cmd := exec.Command("/proc/self/exe", "-test.run=^TestHistory$", fmt.Sprint("-trace-history=", *tracing))
+	cmd.Env = append(os.Environ(), dirVariable+"="+dir, "GOMAXPROCS=1", "GOGC=200", "GODEBUG=tlsmlkem=0", "NOTIFY_SOCKET=", "JOURNAL_STREAM=")
+	if cmd.Stdin, cmd.Stderr = strings.NewReader(s.String()), &log; *tracing {
+		cmd.Stderr = os.Stdout
+	}
+	out, err := cmd.Output()
+	if err != nil || json.Unmarshal(out, &r) != nil {
+		return result{Outcome: crashed, Detail: fmt.Sprintf("%v\n%s%s", err, out, &log)}
+	}
+	r.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	return r
+}
+
+// shrink drops the steps that the outcome does not need. A script fixes the steps but not the
+// scheduler, so it may keep some more.
+func (s script) shrink(r result) (script, result) {
+	for size := len(s) / 4; size > 0; size /= 2 {
+		for end := len(s) - 1; end-size > 0; end -= size {
+			shorter := slices.Concat(s[:end-size], s[end:])
+			if again := shorter.run(); again.Outcome == r.Outcome {
+				s, r = shorter, again
+			}
+		}
+	}
+	return s, r
+}
+
+// TestHistory is the process of script.run.
+func TestHistory(t *testing.T) {
+	dir := os.Getenv(dirVariable)
+	if dir == "" {
+		return
+	}
+	text, err := io.ReadAll(os.Stdin)
+	must(err)
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // its goroutines must not belong to the bubble
+	go synctest.Test(t, func(*testing.T) {
+		lines := parse(string(text))
+		s := newSite(dir, strings.Fields(lines[0])[1:])
+		s.mu.Lock()
+		go s.watchClients()
+		s.form()
+		for _, line := range lines[1:] {
+			s.play(line)
+		}
+		s.removeLost()
+		s.end(passed, "")
+	})
+	must(json.NewEncoder(os.Stdout).Encode(awaitResult()))
+	os.Exit(0)
+}
+
+var (
+	results  = make(chan result)
+	progress atomic.Int64 // grows with virtual time
+)
+
+// end ends the history, and does not return.
+func (s *site) end(outcome, detail string) {
+	results <- result{Outcome: outcome, Detail: detail, Reached: s.reached, Virtual: time.Since(s.began)}
+	select {}
+}
+
+// awaitResult counts its own turns instead of seconds, which also pass while the machine is busy.
+func awaitResult() result {
+	for idle := 0; idle < 200; idle++ {
+		select {
+		case r := <-results:
+			return r
+		case <-time.After(50 * time.Millisecond):
+		}
+		if progress.Swap(0) > 0 {
+			idle = 0
+		}
+	}
+	var stacks strings.Builder
+	pprof.Lookup("goroutine").WriteTo(&stacks, 2)
+	busy := slices.DeleteFunc(strings.Split(stacks.String(), "\n\n"), func(stack string) bool {
+		return !strings.Contains(stack, "synctest bubble") || strings.Contains(stack, "(durable)")
+	})
+	return result{Outcome: stalled, Detail: strings.Join(busy, "\n\n")}
+}

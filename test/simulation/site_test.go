@@ -1,0 +1,154 @@
+package simulation
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"pen/cluster"
+)
+
+// A site is the world of one history.
+type site struct {
+	features []string // the words of the script's first line
+	dir      string
+	began    time.Time
+
+	// mu guards everything in the site. The goroutine that plays the steps holds it, except while it
+	// waits. Methods that the daemons call take it.
+	mu       sync.Mutex
+	machines []*machine // a pair has a third, which is off
+	clients  *stack
+	ports    int
+	sessions []*session
+	servers  servers
+	ca       authority
+
+	provider       map[netip.Addr]*machine
+	providerFailed map[*machine]time.Time
+	notifiedHolder *machine
+
+	lastEvent   string
+	lastEventAt time.Time
+	onEvent     func(text string)
+	reached     map[string]int // see result
+
+	memory
+}
+
+func newSite(dir string, features []string) *site {
+	s := &site{
+		features: features, dir: dir, began: time.Now(), onEvent: func(string) {},
+		provider: map[netip.Addr]*machine{}, providerFailed: map[*machine]time.Time{}, reached: map[string]int{},
+	}
+	s.clients = s.newStack(nil, netip.MustParseAddr("192.0.2.1"))
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: s.dialNameServer}
+	var key bytes.Buffer
+	cluster.GenerateKey().WriteTo(&key)
+	must(os.WriteFile(filepath.Join(dir, "key"), key.Bytes(), 0o600))
+	for _, name := range []string{"notify", "provider", "check"} {
+		must(os.Symlink("/bin/sh", filepath.Join(dir, name))) // they are looked at, but not run
+	}
+	for i := range byte(3) {
+		m := &machine{name: fmt.Sprint("n", i+1), file: s.firstFile(), off: true, cutFrom: map[*machine]bool{}}
+		m.process = newProcess(s.newStack(m, netip.AddrFrom4([4]byte{10, 0, 0, i + 1})))
+		if m.dead = true; s.is("track-one") && i > 0 {
+			m.brokenCheck = m.file.check
+		}
+		s.machines = append(s.machines, m)
+	}
+	return s
+}
+
+func (s *site) firstFile() file {
+	f := file{peers: 3, vips: 1, timing: "wan", check: 1}
+	if s.is("pair") {
+		f.peers = 2
+	}
+	for timing := range heartbeatTimeouts {
+		if s.is(timing) {
+			f.timing = timing
+		}
+	}
+	return f
+}
+
+func (s *site) is(feature string) bool { return slices.Contains(s.features, feature) }
+func (s *site) tracks() bool           { return s.is("track") || s.is("track-one") }
+
+func (s *site) lock() (unlock func()) {
+	s.mu.Lock()
+	return s.mu.Unlock
+}
+
+func (s *site) unlocked(f func()) {
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	f()
+}
+
+func (s *site) sleep(d time.Duration) { s.unlocked(func() { time.Sleep(d) }) }
+
+func (s *site) any(f func(*machine) bool) bool { return slices.ContainsFunc(s.machines, f) }
+
+func (s *site) all(f func(*machine) bool) (all []*machine) {
+	for _, m := range s.machines {
+		if f(m) {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+func (s *site) machineAt(a netip.Addr) *machine {
+	for _, m := range s.machines {
+		if m.addr == a {
+			return m
+		}
+	}
+	return nil
+}
+
+func (s *site) rewire() {
+	for _, m := range s.machines {
+		m.rewire()
+	}
+	s.judgeAnswers()
+}
+
+func (s *site) trace(format string, args ...any) {
+	if *tracing {
+		fmt.Fprintf(os.Stderr, "%8.3f %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
+	}
+}
+
+// event records a line of a node's log, or a change in its kernel.
+func (s *site) event(m *machine, format string, args ...any) {
+	s.lastEvent, s.lastEventAt = m.name+" "+fmt.Sprintf(format, args...), time.Now()
+	s.trace("  %s", s.lastEvent)
+	s.onEvent(s.lastEvent)
+}
+
+// await waits for the next event that contains text, for a few seconds at most.
+func (s *site) await(text string) {
+	timer := time.NewTimer(3 * time.Second)
+	s.onEvent = func(event string) {
+		if strings.Contains(event, text) {
+			timer.Reset(0)
+		}
+	}
+	s.unlocked(func() { <-timer.C })
+}
+
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
