@@ -10,50 +10,52 @@ import (
 // steps meet often.
 type theme struct {
 	needs string // one of these features of the site
-	// What is drawn, separated by commas. NODE stands for any node or role.
-	steps string
+	// The choices are separated by commas, and their steps by semicolons. The later ones are not drawn
+	// first. NODE and PAUSE are drawn in turn.
+	choices, later string
 }
 
 const (
 	anySite   = "pair trio witness"
 	oneServes = "arp route exec"
+
+	nodes  = "holder, holder, holder, holder, standby, standby, standby, n1, n2, n3, draining"
+	pauses = ", , wait 1ms, wait 30ms, wait 400ms, wait 1s, wait 2s, wait 5s, " +
+		"await member alive, await leader, await answers true, await answers false"
 )
 
 var (
-	power  = theme{anySite, "power-off NODE, power-off NODE, kill NODE, stop NODE, restart NODE, start any, start all"}
+	power = theme{
+		anySite, "power-off NODE, power-off NODE, kill NODE, stop NODE, restart NODE, restart standby; PAUSE; power-off holder",
+		"start any, start any, start all, start all",
+	}
 	faults = []theme{
-		{anySite, "isolate NODE, reconnect any"},
-		{anySite, "cut-from-next NODE, cut-from-next NODE, heal-cuts"},
-		{anySite, "switch-primary, switch-primary, stop-replica"},
-		{anySite, "renumber, renumber, fail-dns, repair-dns"},
-		{oneServes, "lose-servers NODE, lose-servers holder, regain-servers all"},
-		{anySite, "lose-route NODE, regain-route any"},
-		{"pair", "restart NODE, follow-advice"},
-		{"trio witness", "replace NODE, old-file NODE"},
+		{anySite, "isolate NODE", "reconnect any"},
+		{anySite, "cut-from-next NODE", "heal-cuts, heal-cuts"},
+		{anySite, "switch-primary", "stop-replica"},
+		{anySite, "renumber, renumber, fail-dns", "repair-dns"},
+		{oneServes, "lose-servers NODE", "regain-servers any, regain-servers all; PAUSE; lose-servers holder"},
+		{anySite, "lose-route NODE", "regain-route any"},
+		{"pair", "power-off NODE; PAUSE; restart any; follow-advice", "start any"},
+		{"trio witness", "replace NODE", "old-file NODE"},
 	}
 	// A site with such a feature always has its faults.
 	faultsOfFeatures = []theme{
-		{"exec", "lose-token NODE, lose-token standby, regain-token any"},
-		{"track", "fail-check NODE, fail-check all, hang-check NODE, pass-check any, correct-check all"},
-		{"track-one", "pass-only NODE"},
-		{"acme", "fail-orders, fail-downloads, silence-ari, repair-ca, wait 40s"},
-		{"survive", "count-survivors holder"},
-		{"growing", "add-peer all, add-peer all, start-third, start-third, old-file NODE"},
+		{"exec", "lose-token NODE", "regain-token any"},
+		{"track", "fail-check NODE, fail-check all, hang-check NODE", "pass-check any, correct-check all, correct-check all"},
+		{"track-one", "pass-only standby", "pass-only NODE"},
+		{"acme", "fail-orders; wait 40s, fail-downloads; wait 40s, silence-ari; wait 40s", "repair-ca, repair-ca"},
+		{"survive", "count-survivors holder", "start all"},
+		{"growing", "add-peer all, add-peer all; start-third", "start-third, old-file NODE"},
 	}
 	operations = []theme{
-		{oneServes, "transfer NODE, transfer-to standby"},
-		{anySite, "drain NODE, drain holder, undrain any, switch-off NODE"},
-		{anySite, "upgrade all, upgrade NODE"},
-		{anySite, "change NODE"},
-		{oneServes, "add-vip all"},
-		{anySite, "timing-vm NODE, timing-wan all"},
+		{oneServes, "transfer NODE, transfer-to standby", "transfer-to draining"},
+		{anySite, "drain NODE, drain holder, switch-off NODE", "undrain any, undrain all"},
+		{anySite, "upgrade all, upgrade NODE", "upgrade standby"},
+		{anySite, "change NODE", "change all"},
+		{oneServes, "add-vip all", "transfer-to standby"},
+		{anySite, "timing-vm NODE", "timing-wan all"},
 	}
-)
-
-const (
-	nodes  = "holder, holder, standby, standby, n1, n2, n3, draining"
-	pauses = ", , wait 1ms, wait 30ms, wait 400ms, wait 1s, wait 2s, wait 5s, " +
-		"await member alive, await leader, await answers true, await answers false"
 )
 
 // draw returns the script of a seed.
@@ -74,13 +76,21 @@ func draw(seed uint64) script {
 	planned := some(operations, 2)
 	mixed := slices.Concat([]theme{power}, some(faults, 2), some(faultsOfFeatures, len(faultsOfFeatures)), planned[:1])
 	lines := script{"site " + strings.Join(features, " ")}
+drawn := map[theme]bool{}
 	for range 3 {
 		themes, n := mixed, 1+r.IntN(5)
 		if r.IntN(3) == 0 {
 			themes, n = planned, 1+r.IntN(2)
 		}
 		for range n {
-			lines = append(lines, strings.Replace(pick(themes[r.IntN(len(themes))].steps), "NODE", pick(nodes), 1), pick(pauses))
+			t := themes[r.IntN(len(themes))]
+			choices := t.choices
+			if drawn[t] {
+				choices += ", " + t.later
+			}
+			drawn[t] = true
+			text := strings.NewReplacer("NODE", pick(nodes), "PAUSE", pick(pauses)).Replace(pick(choices))
+			lines = slices.Concat(lines, strings.Split(text, "; "), script{pick(pauses)})
 		}
 		lines[len(lines)-1] = "rest"
 	}

@@ -139,7 +139,7 @@ func (s *site) settle() time.Time {
 
 func (s *site) unserved() string {
 	for _, a := range virtual {
-		if able := s.all(func(m *machine) bool { return m.couldServe(a) }); len(able) > 0 && !s.isServed(a) {
+		if able := s.all(func(m *machine) bool { return m.couldServe(a) }); len(able) > 0 && !s.isStuck() && !s.isServed(a) {
 			return fmt.Sprintf("%s is not served, although %v could", a, able)
 		}
 	}
@@ -329,6 +329,7 @@ func countSurvivors(m *machine) {
 		}
 		return n
 	}
+	s.sleep(2 * time.Second) // for the newest flow to be published
 	before, said := flows(), m.status().Survival
 	total := said.Protected
 	for _, n := range said.Unprotected {

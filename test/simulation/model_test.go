@@ -107,6 +107,12 @@ func (m *machine) couldServe(a netip.Addr) bool {
 	return m.isEligible() && m.isSound() && m.has(a) && (m.site.is("anycast") || m.fallsBack() || m.hasQuorum())
 }
 
+// isStuck reports whether the holder stays although it is cut off from the servers, as it does with
+// `source`: cluster.md, "When something fails".
+func (s *site) isStuck() bool {
+	return s.is("survive") && s.any(func(m *machine) bool { return m.answers() && m.noServers })
+}
+
 // hasSuccessor reports whether m could pass all its addresses on.
 func (m *machine) hasSuccessor() bool {
 	return m.site.any(func(o *machine) bool { return m.hears(o) && o.couldServe(m.addresses[len(m.addresses)-1]) })
