@@ -45,7 +45,8 @@ type diversion struct {
 	table ownedTable // see forwarder.table
 
 	// Owned by addressLoop.
-	routed   []placement // those for which putMarkedRoute has succeeded
+	routed   []placement         // those for which putMarkedRoute has succeeded
+	removed  map[netip.Addr]bool // by removeLocalRoute, which finds no route in a VRF
 	failures logLimiter
 }
 
@@ -132,6 +133,7 @@ func (d *diversion) open(fence string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.table.name, d.table.family = fence+".draining", unix.NFPROTO_INET
+	d.removed = map[netip.Addr]bool{}
 }
 
 // close ends the table for good.
@@ -167,7 +169,8 @@ func (v *VIP) reconcileDiversion(hold bool, links []link, have []kernelAddr) (fi
 	}
 	return func() (err error) {
 		for _, p := range d.routed {
-			failed = errors.Join(failed, removeLocalRoute(p))
+			removed, routeErr := removeLocalRoute(p)
+			d.removed[p.addr], failed = d.removed[p.addr] || removed, errors.Join(failed, routeErr)
 		}
 		for _, p := range before {
 			if !d.covers(p.addr) {
@@ -205,10 +208,11 @@ func (d *diversion) route(s *diversionStage, addrs []netip.Addr, placements []pl
 // endDiversionOf makes an address local again, if it is still here.
 func (v *VIP) endDiversionOf(p placement, hold bool) (err error) {
 	_, present := v.additions[p.addr]
-	if hold && present && p.addr.Is4() && restoreLocalRoute(p) != nil {
+	if hold && present && v.diversion.removed[p.addr] && restoreLocalRoute(p) != nil {
 		// The next check adds the address again, and the kernel its route.
 		_, err = removeOwnAddresses([]netip.Addr{p.addr})
 	}
+	delete(v.diversion.removed, p.addr)
 	removeMarkedRoute(p.addr)
 	return err
 }

@@ -62,14 +62,15 @@ func removeMarkedRoute(a netip.Addr) {
 
 // removeLocalRoute deletes the route that the kernel has made for an IPv4 address. Sockets can still
 // send from the address, and the holder's packets no longer have a martian source.
-func removeLocalRoute(p placement) error {
+func removeLocalRoute(p placement) (removed bool, err error) {
 	if p.addr.Is6() {
-		return nil // see planAddresses
+		return false, nil // see planAddresses
 	}
-	if err := unless(unix.ESRCH, netlink.RouteDel(localRoute(p, unix.RT_TABLE_LOCAL, unix.RTPROT_KERNEL))); err != nil {
-		return fmt.Errorf("delete the local route to %v: %w", p.addr, err)
+	err = netlink.RouteDel(localRoute(p, unix.RT_TABLE_LOCAL, unix.RTPROT_KERNEL))
+	if unless(unix.ESRCH, err) != nil {
+		return false, fmt.Errorf("delete the local route to %v: %w", p.addr, err)
 	}
-	return nil
+	return err == nil, nil
 }
 
 // restoreLocalRoute undoes removeLocalRoute. The route equals the kernel's, and so goes with the address.
