@@ -65,6 +65,17 @@ type MemberStatus struct {
 	Impaired bool `json:"-"`
 	// Unheard are the voters that it does not hear.
 	Unheard []ID `json:"-"`
+	// AliveSince is since when this node has heard it without a gap.
+	AliveSince time.Time `json:"-"`
+}
+
+// IsCutFrom reports whether two live members do not hear each other, although both have had the
+// time to connect.
+func (m *MemberStatus) IsCutFrom(o *MemberStatus) bool {
+	misses := func(a, b *MemberStatus) bool {
+		return a.Alive && slices.Contains(a.Unheard, b.ID) && a.Heard.Sub(b.AliveSince) > 2*reportLifetime
+	}
+	return misses(m, o) && misses(o, m)
 }
 
 // The values of MemberStatus.Role.
@@ -143,7 +154,7 @@ func (m *MemberStatus) setHolding(p peer) {
 	m.Unreplicated, m.UnreplicatedAge = h.Unreplicated, h.UnreplicatedAge
 	if m.Alive {
 		m.Missing, m.Capacity = h.Missing, max(p.Capacity, 0)
-		m.Announcing, m.Impaired, m.Unheard = p.Why == Anycasts, p.LastResort, p.Unheard
+		m.Announcing, m.Impaired, m.Unheard, m.AliveSince = p.Why == Anycasts, p.LastResort, p.Unheard, p.aliveSince
 		m.Draining, m.ConnectionsLeft, m.MoveObstacle = p.Connections.Draining, p.Connections.Left, p.Connections.Obstacle
 	}
 }

@@ -20,6 +20,7 @@ type peer struct {
 	releaseConn   *ReleaseConn // for this node's guard; nil: none
 	backoffUntil  time.Time    // applyPolicy leaves it out until then: a transfer to it has failed
 	fallbackEnded time.Time    // when it last stopped holding the address without a quorum
+	aliveSince    time.Time    // since when its process has reported without a gap
 	updatedAt     time.Time
 }
 
@@ -109,6 +110,9 @@ func (t *peerTable) update(id ident.ID, change func(*peer)) {
 func (t *peerTable) record(h transport.Hello, r nodeReport, now time.Time) (was peerReport) {
 	t.update(h.Node, func(p *peer) {
 		was = p.peerReport
+		if was.hello.Boot != h.Boot || now.Sub(was.at) > reportLifetime {
+			p.aliveSince = now
+		}
 		switch {
 		case r.PastFallbacks != nil && (was.PastFallbacks == nil || was.PastFallbacks.Count != r.PastFallbacks.Count || was.hello.Boot != h.Boot):
 			p.fallbackEnded = now.Add(-election.AgeOf(r.PastFallbacks.EndedMS))

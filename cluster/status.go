@@ -49,17 +49,19 @@ func (s NodeStatus) IsAlone() bool { return s.Voters == 2 && !s.Quorum && s.NotM
 // NeedsVote reports whether the holder would lose the addresses without that member's vote.
 func (s NodeStatus) NeedsVote(id ID) bool {
 	at := slices.IndexFunc(s.Members, func(m MemberStatus) bool { return m.Holding })
-	if at < 0 || s.Voters == 2 && s.Members[at].FallbackEnabled {
-		return false
-	}
-	holder, left := &s.Members[at], 0
+	return at >= 0 && !s.CanLeadWithout(&s.Members[at], id)
+}
+
+// CanLeadWithout reports whether holder would have a quorum, or fallback, without that member.
+func (s NodeStatus) CanLeadWithout(holder *MemberStatus, id ID) bool {
+	left := 0
 	for i := range s.Members {
 		m := &s.Members[i]
 		if m.ID != id && m.Alive && (m.Role == RoleVoter || m.Role == RoleWitness) && !slices.Contains(holder.Unheard, m.ID) {
 			left++
 		}
 	}
-	return !hasMajority(s.Voters, left)
+	return hasMajority(s.Voters, left) || s.Voters == 2 && holder.FallbackEnabled
 }
 
 // AnnouncesWithout reports whether another member than that one announces the anycast addresses,

@@ -104,6 +104,11 @@ func (s *clusterStatus) memberProblems(m *cluster.MemberStatus, virtual bool) (a
 	case virtual && !m.Eligible && !m.Drained && m.Role != cluster.RoleWitness && !s.failsAsExpected(m):
 		add(facts.NodeIneligible, "is not eligible to hold the address: "+m.Why, "a failover to this node would not serve all clients", "")
 	}
+	for i := range s.Members {
+		if o := &s.Members[i]; m.IsCutFrom(o) {
+			add(facts.NodeDown, "does not respond to "+s.nameOf(o), lessRedundancy, "repair the network between the two; penctl doctor tests it")
+		}
+	}
 	if s.fileDiffers(m) {
 		add(facts.FileDiffers, "has a configuration file that differs from that of "+s.name(s.Self.String()), "the next reload on either node changes the settings of all",
 			fmt.Sprintf("penctl cluster diff %s shows what differs; copy the right file to all nodes, then penctl reload on each", name))

@@ -44,8 +44,7 @@ func (s *clusterStatus) heirs(copies []cluster.ID) []string {
 	names := []string{}
 	for i := range s.Members {
 		m := &s.Members[i]
-		hasQuorum := 2*(s.LiveVoters-1) > s.Voters || s.Voters == 2 && m.FallbackEnabled
-		if m.Alive && m.Eligible && hasQuorum && slices.Contains(copies, m.ID) {
+		if m.Alive && m.Eligible && s.CanLeadWithout(m, s.Self) && slices.Contains(copies, m.ID) {
 			names = append(names, s.nameOf(m))
 		}
 	}

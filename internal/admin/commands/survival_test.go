@@ -24,10 +24,12 @@ func TestConnectionsSurviveOnlyWithAStandbyThatCanTakeThem(t *testing.T) {
 		{"one lacks the table", both[1:], func(*clusterStatus) {}, safe + "pen3 could take them over"},
 		{"the other is impaired", both[1:], func(s *clusterStatus) { s.Members[2].Eligible = false }, lost},
 		{"no quorum would be left", both, func(s *clusterStatus) { s.Members[2].Alive, s.LiveVoters = false, 2 }, lost},
-		{"a pair that holds", both[:1], func(s *clusterStatus) { s.Voters, s.LiveVoters = 2, 2 }, lost},
-		{"a pair with fallback", both[:1], func(s *clusterStatus) { s.Voters, s.LiveVoters, s.Members[1].FallbackEnabled = 2, 2, true }, safe + "pen2 could take them over"},
+		{"the standbys are cut off from each other", both, func(s *clusterStatus) { s.Members[1].Unheard, s.Members[2].Unheard = both[1:], both[:1] }, lost},
+		{"a pair that holds", both[:1], func(s *clusterStatus) { s.Voters, s.Members = 2, s.Members[:2] }, lost},
+		{"a pair with fallback", both[:1], func(s *clusterStatus) { s.Voters, s.Members, s.Members[1].FallbackEnabled = 2, s.Members[:2], true }, safe + "pen2 could take them over"},
 	} {
 		s := three()
+		s.Self = s.Members[0].ID
 		c.change(s)
 		heirs := s.heirs(c.copies)
 		stats := proxy.SurvivalStats{Protected: 980, Unprotected: map[string]int{"young": 12, "backlog": 8}}

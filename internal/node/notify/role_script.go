@@ -28,7 +28,7 @@ type Program struct {
 
 	mu     sync.Mutex // guards what follows, and is held while a change is queued
 	role   change     // the last given to Follow
-	told   string     // the last state that was queued
+	told   change     // the last that was queued
 	toldAt time.Time
 }
 
@@ -45,11 +45,12 @@ func New(file, cluster, node string, log *slog.Logger) *Program {
 }
 
 // Follow is given every transition of this node's role, and queues those that the program does not
-// know yet. An empty state is one that is not notified. It never blocks.
+// know yet. That includes holding in a new term, since another node may have held in between. An
+// empty state is one that is not notified. It never blocks.
 func (n *Program) Follow(state string, term uint64, reason string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.role = (change{state, term, reason}); state != "" && state != n.told {
+	if n.role = (change{state, term, reason}); state != "" && state != n.told.state || state == "holder" && term != n.told.term {
 		n.queue(n.role)
 	}
 }
@@ -68,7 +69,7 @@ func (n *Program) RepeatHolder(rivalUntil time.Time) bool {
 
 // queue replaces the pending change. It is called with mu held.
 func (n *Program) queue(c change) {
-	n.told, n.toldAt = c.state, time.Now()
+	n.told, n.toldAt = c, time.Now()
 	select {
 	case <-n.next:
 	default:
