@@ -40,7 +40,7 @@ func (s *sources) isVirtual(a netip.Addr) bool {
 }
 
 // SetOnNodes says which addresses are on a node of the cluster, or in a container on one. While that
-// node holds or drains, their packets to a virtual address never leave it, nor pass its kernel path.
+// node is the holder, their packets to a virtual address never leave it, nor pass its kernel path.
 // So `survive` chooses no virtual source towards them, and their connections are not promoted.
 // Nobody may change addrs afterwards.
 func (p *Proxy) SetOnNodes(addrs map[netip.Addr]bool) { p.engine.sources.onNodes.Store(&addrs) }

@@ -16,7 +16,8 @@ import (
 	"pen/internal/node/records"
 )
 
-// A survey is repeated after surveyInterval, or later if so many routes must be looked up.
+// A survey is repeated after surveyInterval, or after routeInterval for each route to look up if that
+// is longer.
 const (
 	surveyInterval = 2 * time.Second
 	routeInterval  = 10 * time.Millisecond
