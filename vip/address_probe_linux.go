@@ -12,15 +12,15 @@ import (
 
 // sendProbes sends the address probes or beacons that are due.
 func (n *NetworkWatch) sendProbes(e ProbeTasks, now time.Time) {
+	if !e.Beacon {
+		n.beacon = now // keeps the first beacon apart from the probes and the first announcements
+	}
 	send := false
 	switch {
 	case e.Probe > 0:
 		send = n.series.shouldProbe(now, e.Probe)
 	default:
 		n.series.stop()
-		if !e.Beacon {
-			n.beacon = now // keeps the first beacon apart from the first announcements
-		}
 		if e.Beacon && now.Sub(n.beacon) >= beaconEvery {
 			n.beacon, send = now, true
 		}

@@ -373,7 +373,8 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	}
 	f.pair.SetStatus(self)
 	probeTasks := vip.ProbeTasks{Gateway: enabled, Beacon: withoutQuorum(right)}
-	probeTasks.Hurry = withoutQuorum(right) && limit < cluster.FallbackHoldTime(f.heartbeat)
+	replied := seen.HearsUs && seen.HearsUsAge < f.heartbeat // which is as good as the gateway, and costs no ARP
+	probeTasks.Hurry = withoutQuorum(right) && !replied && limit < cluster.FallbackHoldTime(f.heartbeat)
 	if right == cluster.HoldsNothing {
 		probeTasks.Probe = d.ProbeInterval
 	}
