@@ -298,7 +298,7 @@ func (e Evidence) decideTakeover(hb time.Duration) Decision {
 		return waitDecision(whyDrained)
 	case !e.Carrier:
 		return waitDecision("no carrier")
-	case e.holdTime(hb) <= 0:
+	case e.holdTime(hb) <= 0 || e.gatewayOverdue(hb):
 		return waitDecision("no answer of " + e.Name + ": this node may be the one that is cut off")
 	case e.Claimed:
 		return waitDecision("another machine claims the address")

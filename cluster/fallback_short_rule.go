@@ -23,10 +23,20 @@ func (e PeerEvidence) HoldLimit(hb time.Duration) time.Duration {
 	return FallbackHoldTime(hb)
 }
 
+// hasPromise reports whether the peer keeps to shortHoldTime now.
+func (e PeerEvidence) hasPromise(hb time.Duration) bool {
+	return hb == MinHeartbeat && e.Follows && e.KeepsToHoldLimit && e.HearsUs && e.HearsUsAge < shortPromise
+}
+
 // mayWaitShort reports whether FallbackShortSilence is enough for a takeover. A break in this node's
 // own link that short could hide the holder, so the gateway must have answered every request since
 // probing began.
 func (e Evidence) mayWaitShort(hb time.Duration) bool {
-	promised := hb == MinHeartbeat && e.Follows && e.KeepsToHoldLimit && e.HearsUs && e.HearsUsAge < shortPromise
-	return promised && e.Answers && e.Age < shortHoldTime && e.LosslessFor >= e.Silence-hb
+	return e.hasPromise(hb) && e.LosslessFor >= e.Silence-hb
+}
+
+// gatewayOverdue reports whether a short wait must pause. A node that receives nothing thus stops
+// before its third probe, to which the holder would yield.
+func (e Evidence) gatewayOverdue(hb time.Duration) bool {
+	return e.hasPromise(hb) && (!e.Answers || e.Age >= shortHoldTime)
 }

@@ -6,6 +6,7 @@ import (
 )
 
 func TestWhenTheWaitIsShort(t *testing.T) {
+	const never = 5 * time.Second
 	for _, c := range []struct {
 		name string
 		hb   time.Duration
@@ -18,14 +19,14 @@ func TestWhenTheWaitIsShort(t *testing.T) {
 		{"the peer was not the leader", 100 * ms, func(e *Evidence) { e.Follows = false }, 700 * ms},
 		{"its promise has expired", 100 * ms, func(e *Evidence) { e.HearsUsAge = time.Second }, 700 * ms},
 		{"it has never answered", 100 * ms, func(e *Evidence) { e.HearsUs = false }, 700 * ms},
-		{"the gateway's reply is overdue", 100 * ms, func(e *Evidence) { e.Age = 230 * ms }, 700 * ms},
+		{"the gateway's reply is overdue", 100 * ms, func(e *Evidence) { e.Age = 230 * ms }, never},
 		{"one was lost while probing", 100 * ms, func(e *Evidence) { e.LosslessFor = 229 * ms }, 700 * ms},
 		{"gateway none", 100 * ms, func(e *Evidence) { e.NotRequired = true }, 3 * time.Second},
 	} {
 		e := evidence()
 		e.Follows, e.KeepsToHoldLimit, e.HearsUs, e.HearsUsAge, e.LosslessFor = true, true, true, 999*ms, time.Hour
 		c.do(&e)
-		for e.Silence = 0; e.Silence < time.Minute && DecideFallback(e, c.hb).Act != ActAcquire; {
+		for e.Silence = 0; e.Silence < never && DecideFallback(e, c.hb).Act != ActAcquire; {
 			e.Silence += ms
 		}
 		if e.Silence != c.want {
@@ -92,6 +93,24 @@ func TestFastStandbyThatIsCutOffTakesNothing(t *testing.T) {
 			if s.run(1500 * ms); s.nodes[o].acts[ActAcquire] {
 				t.Fatalf("it takes the address after a break of %v", lasts)
 			}
+		}
+	})
+}
+
+// Three probes would make the holder yield to a node that cannot take the address.
+func TestFastStandbyThatHearsNothingLeavesTheHolderAlone(t *testing.T) {
+	t.Parallel()
+	pairOf(t, 1, MinHeartbeat, func(t *testing.T, s *pairSim) {
+		for range 7 { // each at another point between two requests to the gateway
+			h := s.holder()
+			inbound := [][2]int{{h, 1 - h}, {gatewayPlace, 1 - h}}
+			s.held = 0
+			s.cut(true, inbound...)
+			if s.run(time.Second); s.held != time.Second {
+				t.Fatalf("nobody held the address for %v", time.Second-s.held)
+			}
+			s.cut(false, inbound...)
+			s.run(2030 * ms)
 		}
 	})
 }
