@@ -18,7 +18,7 @@ const debianKernel = "/opt/pen-kernel"
 
 // onDebianKernel are the tests that run there: enough to take each path through the programs, in the
 // time that an emulated machine allows.
-const onDebianKernel = "Model|TooBig|WithFewCapabilities|TestPathShrinks/merged|TestPathShrinks/checksums/IPv6|" +
+const onDebianKernel = "Model|TooBig|WithFewCapabilities|TestPathShrinks/merged/IPv4|TestPathShrinks/partial/IPv6|" +
 	"TestUnlikePeers/^(loss|client_without_timestamps)$|TestResetReachesBothPeers/inherited/IPv4"
 
 func TestDebianKernel(t *testing.T) {
