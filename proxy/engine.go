@@ -74,6 +74,7 @@ func newEngine(p *Proxy) *engine {
 	e.handshakeQueue.free, e.buffers.limit = e.loopCount(), p.opts.bufferLimit()
 	e.challenges.askOthers = p.opts.FindChallenge
 	e.draining, e.beginDrain = context.WithCancel(context.Background())
+	e.sharedPorts.StartAtRandom()
 	e.survival.init(p.opts.Survival, &e.sharedPorts)
 	e.hooks.Store(&Hooks{})
 	e.sources.current.Store(&sourceTable{virtual: p.opts.Virtual})

@@ -7,8 +7,10 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"time"
 
 	"pen/internal/base/inet"
+	"pen/proxy/internal/backend"
 	"pen/state"
 )
 
@@ -159,4 +161,17 @@ func TestSurviveConnectsFromTheVirtualAddressTowardsTheServer(t *testing.T) {
 	ip(t, "addr del 10.99.0.9/32 dev cable")
 	s.server(0, server4, nil)
 	eventually(t, "a standby's check", func() bool { passed, _ := s.LastCheck("", 0); return passed })
+}
+
+func TestNodesBeginWithDifferentPorts(t *testing.T) {
+	needNativeSockets(t)
+	first := map[uint16]bool{}
+	plan := dialPlan{server: &backend.Server{}, to: netip.AddrPortFrom(away4, 80), source: local4, survives: true}
+	for range 5 {
+		e := New(Options{Virtual: []netip.Addr{local4}}).engine
+		e.fromLocalAddr(plan, time.Now(), func(_ netip.Addr, port uint16) bool { first[port] = true; return false })
+	}
+	if len(first) == 1 {
+		t.Errorf("all nodes begin with %v", first)
+	}
 }

@@ -55,6 +55,10 @@ func withPort(f inet.Flow, port uint16) inet.Flow {
 	return f
 }
 
+// StartAtRandom makes Connect begin at a random port. Otherwise a new holder would begin with the
+// ports of its predecessor's lost connections, which servers and firewalls still know.
+func (s *Shared) StartAtRandom() { s.next.Store(rand.Int64N(1 << 16)) }
+
 // Hold keeps Connect from using the addresses and ports of f, until as many calls of Release.
 func (s *Shared) Hold(f inet.Flow) {
 	h := s.lock(f)
