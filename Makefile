@@ -4,10 +4,11 @@ VERSION ?= $(shell cat internal/base/buildinfo/VERSION)$(addprefix +,$(COMMIT))
 GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 NFPM = github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.45.2
 FUZZTIME ?= 10s
+SIMULATION = go test -vet=off -tags portable ./test/simulation
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
 
-.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench bench-busy bench-failover bench-connections bench-checks chaos soak clean
+.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench bench-busy bench-failover bench-connections bench-checks chaos simulate soak clean
 
 build: ## the commands, in bin: static, stripped, reproducible
 	go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ ./cmd/...
@@ -32,6 +33,7 @@ try: build ## one node at work: three servers, six clients, one failure
 
 test: ## the first tier: needs only Go, runs as any user, installs nothing
 	PEN_TIER=quick EXCEPT='^pen/(test|bench)(/|$$)' .ci/short
+	$(SIMULATION)
 
 test-root: peers ## the second tier: also what needs root or other programs; not the packages that match EXCEPT
 	PEN_TIER=root EXCEPT='$(EXCEPT)' .ci/with-programs .ci/short
@@ -91,6 +93,10 @@ FAULTS ?= 1000
 SEED ?= 0
 chaos: ## FAULTS random faults drawn from SEED (0: any), in network namespaces (root); rewrites its part of test/chaos/README.md
 	go run ./test/chaos -faults $(FAULTS) -seed $(SEED) -markdown test/chaos/README.md
+
+FOR ?= 10m
+simulate: ## whole clusters in virtual time: seeds from SEED on (0: any), for as long as FOR says
+	$(SIMULATION) -count=1 -timeout 0 -v -run TestSeeds -seed $(SEED) -for $(FOR)
 
 SEEDS ?= 200
 soak: ## HTTP through servers that misbehave: SEEDS seeds from SEED on (0: any), about a second each

@@ -457,37 +457,6 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// TestReplaced puts another machine into the place of one: the same address, an
-// empty disk.
-func TestReplaced(t *testing.T) {
-	s := boxes(t, 3, "11 12 13")
-	must(t, s.Start(s.Nodes...))
-	s.seen(t, "11 voter, 12 voter, 13 voter", s.Nodes...)
-	holder := s.holder(t)
-	for _, n := range []*lab.Node{s.others(holder)[0], holder} { // the holder, too
-		before := s.box(t, n)
-		n.Signal(syscall.SIGKILL)
-		s.Pen(n).Wait(rig.Patience)
-		wipe(t, n)
-		must(t, s.Start(n))
-		s.seen(t, "11 voter, 12 voter, 13 voter", s.others(n)...)
-		s.holder(t)
-		if after := s.box(t, n); slices.ContainsFunc(after.Members, func(m boxMember) bool { return m.ID == "" }) || after.self(n) == before.self(n) {
-			t.Errorf("%s is the node that it was", n.Name)
-		}
-	}
-}
-
-// self is the id of a node.
-func (b box) self(n *lab.Node) string {
-	for _, m := range b.Members {
-		if strings.HasPrefix(m.Addr, n.Addr.String()+":") && m.Role == "voter" {
-			return m.ID
-		}
-	}
-	return ""
-}
-
 // TestCopiedData starts a second machine with the data of one that lives.
 func TestCopiedData(t *testing.T) {
 	s := boxes(t, 4, "11 12 13 14")

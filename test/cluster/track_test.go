@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"pen/test/lab"
@@ -118,27 +117,6 @@ func TestAddressFollowsTheTrackedProgram(t *testing.T) {
 	s.awaitOwners(1, nil)
 	s.onlyPasses(c)
 	s.awaitOwners(1, c)
-}
-
-func TestSurvivorOfAPairFollowsItsCheck(t *testing.T) {
-	s := addressOnly(t, 2, "gateway 10.0.0.100", trackFile(t))
-	a, b := s.Nodes[0], s.Nodes[1]
-	s.onlyPasses(a)
-	must(t, s.Start(s.Nodes...))
-	s.awaitOwners(1, a)
-	s.onlyPasses(b)
-	s.awaitOwners(1, b)
-	s.awaitStatus(t, a, rig.Patience, "HOLDER(quorum)")
-
-	s.Pen(b).Signal(syscall.SIGKILL)
-	s.awaitOwners(0, nil)
-	for range 2 {
-		s.onlyPasses(a)
-		s.awaitOwners(1, a)
-		s.awaitStatus(t, a, rig.Patience, "HOLDER(fallback)")
-		s.onlyPasses()
-		s.awaitOwners(0, nil)
-	}
 }
 
 // Two routers share the clients' default gateway, and track their way to the servers.

@@ -76,7 +76,7 @@ func draw(seed uint64) script {
 	planned := some(operations, 2)
 	mixed := slices.Concat([]theme{power}, some(faults, 2), some(faultsOfFeatures, len(faultsOfFeatures)), planned[:1])
 	lines := script{"site " + strings.Join(features, " ")}
-drawn := map[theme]bool{}
+	drawn := map[theme]bool{}
 	for range 3 {
 		themes, n := mixed, 1+r.IntN(5)
 		if r.IntN(3) == 0 {

@@ -89,6 +89,10 @@ func (s *site) form() {
 // rest leaves every fault in place, and demands what the manual promises for them.
 func (s *site) rest() {
 	deadline := s.settle()
+	for _, m := range s.all((*machine).answers) {
+		entitled := s.is("anycast") || s.any(m.hears) || m.mayHoldAlone()
+		s.demand(oneHolder, entitled, "%s answers without a quorum", m)
+	}
 	if s.repeatReloads() {
 		deadline = s.settle()
 	}
@@ -260,11 +264,12 @@ func (s *site) wrongSettings() string {
 
 // unreported demands a problem on every node if clients are not served, or would not be after the
 // holder's failure. monitoring.md excepts drained nodes, replicas, and a route that all nodes lack.
+// A standby tries its token only hourly.
 func (s *site) unreported() string {
-	hasSpare := s.any(func(m *machine) bool { return m.answers() && s.isWhole() && m.hasSuccessor() })
-	intended := s.isWhole() && s.any((*machine).answers) && s.is("track-one") ||
-		s.any(func(m *machine) bool { return m.drained != no || m.noRoute || m.noToken })
-	if s.isServed(virtual[0]) && (hasSpare || intended) || s.any(func(m *machine) bool { return m.answers() && m.noRoute }) {
+	hasSpare := s.any(func(m *machine) bool { return m.answers() && m.hasSuccessor() })
+	excused := s.is("track-one") || s.any(func(m *machine) bool { return m.drained != no || m.noToken })
+	noRoutes := s.any(func(m *machine) bool { return m.answers() && m.noRoute })
+	if s.isWhole() && (s.isServed(virtual[0]) && (hasSpare || excused) || noRoutes) {
 		return ""
 	}
 	for _, m := range s.all((*machine).runs) {

@@ -71,9 +71,10 @@ func (s *site) isWhole() bool {
 // risk", and the warning about `cluster takeover`.
 func (s *site) isSplit() bool {
 	a, b := s.machines[0], s.machines[1]
-	mayHold := func(m *machine) bool { return m.ordered || s.hasFallback() && !m.isolated }
-	return s.is("pair") && !a.wiredTo(b) && mayHold(a) && mayHold(b)
+	return s.is("pair") && !a.wiredTo(b) && a.mayHoldAlone() && b.mayHoldAlone()
 }
+
+func (m *machine) mayHoldAlone() bool { return m.ordered || m.site.hasFallback() && !m.isolated }
 
 // hasQuorum reports whether m hears a majority. The third node of a pair may or may not have got
 // its vote, so there the replies decide.
