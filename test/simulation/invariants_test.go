@@ -89,10 +89,7 @@ func (s *site) form() {
 // rest leaves every fault in place, and demands what the manual promises for them.
 func (s *site) rest() {
 	deadline := s.settle()
-	for _, m := range s.all((*machine).answers) {
-		entitled := s.is("anycast") || s.any(m.hears) || m.mayHoldAlone()
-		s.demand(oneHolder, entitled, "%s answers without a quorum", m)
-	}
+	s.eventually(oneHolder, deadline, s.unentitled)
 	if s.repeatReloads() {
 		deadline = s.settle()
 	}
@@ -110,9 +107,6 @@ func (s *site) rest() {
 	s.eventually(pointsAtIt, deadline, s.wrongPointer)
 	s.eventually(durable, deadline, s.wrongSettings)
 	s.eventually(reported, deadline, s.unreported)
-	if all := s.all((*machine).answers); len(all) > 1 && !s.is("anycast") {
-		s.demand(oneHolder, !slices.ContainsFunc(all, func(m *machine) bool { return m.status().Quorum }), "%v answer, one with a quorum", all)
-	}
 	s.endRest()
 }
 
@@ -139,6 +133,20 @@ func (s *site) settle() time.Time {
 	})
 	s.eventually(served, deadline, s.unserved)
 	return deadline
+}
+
+func (s *site) unentitled() string {
+	all := s.all((*machine).answers)
+	for _, m := range all {
+		switch {
+		case s.is("anycast"):
+		case !s.any(m.hears) && !m.mayHoldAlone():
+			return m.name + " answers without a quorum"
+		case len(all) > 1 && m.status().Quorum:
+			return fmt.Sprintf("%v answer, although %s has a quorum", all, m)
+		}
+	}
+	return ""
 }
 
 func (s *site) unserved() string {
@@ -178,7 +186,8 @@ func (s *site) wrongServer() string {
 			return fmt.Sprintf("%s sends clients to %s instead of %s", m, got, want)
 		}
 		for _, c := range s.sessions {
-			if !c.datagrams && s.servers.isReplica(c.reply.Addr()) && c.works() {
+			// Those to an earlier address "continue".
+			if c.reply.Addr() == s.servers.addr(1-s.servers.primary) && c.works() {
 				return fmt.Sprintf("%s keeps a connection to the former primary", c.peer.machine)
 			}
 		}

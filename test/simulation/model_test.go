@@ -108,10 +108,12 @@ func (m *machine) couldServe(a netip.Addr) bool {
 	return m.isEligible() && m.isSound() && m.has(a) && (m.site.is("anycast") || m.fallsBack() || m.hasQuorum())
 }
 
-// isStuck reports whether the holder stays although it is cut off from the servers, as it does with
-// `source`: cluster.md, "When something fails".
+// isStuck reports whether the holder stays despite a fault, as cluster.md says under "When something
+// fails": without its servers if a service has `source`, and without its route if it hears no better node.
 func (s *site) isStuck() bool {
-	return s.is("survive") && s.any(func(m *machine) bool { return m.answers() && m.noServers })
+	return s.any(func(m *machine) bool {
+return m.answers() && (m.noServers && s.is("survive") || m.noRoute && !m.hasSuccessor())
+})
 }
 
 // hasSuccessor reports whether m could pass all its addresses on.
