@@ -8,7 +8,7 @@ SIMULATION = go test -vet=off -tags portable ./test/simulation
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
 
-.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench bench-busy bench-failover bench-connections bench-checks chaos simulate soak clean
+.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench bench-busy bench-failover bench-connections bench-checks chaos chaos-topologies simulate soak clean
 
 build: ## the commands, in bin: static, stripped, reproducible
 	go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ ./cmd/...
@@ -93,6 +93,9 @@ FAULTS ?= 1000
 SEED ?= 0
 chaos: ## FAULTS random faults drawn from SEED (0: any), in network namespaces (root); rewrites its part of test/chaos/README.md
 	go run ./test/chaos -faults $(FAULTS) -seed $(SEED) -markdown test/chaos/README.md
+
+chaos-topologies: ## connections through 500 faults in 25 networks drawn from SEED (root); rewrites its part of test/chaos/README.md
+	go run ./test/chaos -faults 500 -topologies 25 -seed $(SEED) -markdown test/chaos/README.md
 
 FOR ?= 10m
 simulate: ## whole clusters in virtual time: seeds from SEED on (0: any), for as long as FOR says

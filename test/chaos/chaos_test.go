@@ -10,9 +10,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"pen/test/chaos/topology"
 	"pen/test/rig"
 )
 
@@ -73,6 +75,31 @@ func TestFaultsInADrain(t *testing.T) {
 	}
 	if c := counted.connections; len(counted.violations) > 0 || c.kept+c.void == 0 || c.survived+c.void == 0 || counted.packets == 0 {
 		t.Errorf("got %d violations, %d packets and %+v; want none, and connections that were kept", len(counted.violations), counted.packets, c)
+	}
+}
+
+// The first three seeds find defects in 1.2.0, which README.md lists. The last has IPv6 and a power cut.
+func TestFewTopologies(t *testing.T) {
+	rig.Long(t)
+	rig.NeedRoot(t)
+	bin, logs := rig.Bin(t), t.ArtifactDir()
+	var counted topology.Tally
+	var running sync.WaitGroup
+	for seed, faults := range map[uint64]int{12: 2, 23: 3, 36: 1, 40: 3} {
+		running.Go(func() {
+			wrong, void := topology.Draw(seed, faults).Run(t.Context(), bin, logs, &counted)
+			for _, line := range wrong {
+				t.Errorf("-topologies 1 -seed %d -faults %d: %s", seed, faults, line)
+			}
+			for _, line := range void {
+				t.Logf("void in seed %d: %s", seed, line)
+			}
+		})
+	}
+	running.Wait()
+	got := counted.Markdown()
+	if t.Log(got); !regexp.MustCompile(`[1-9]\d* in planned moves, [1-9]|[1-9]\d* void`).MatchString(got) {
+		t.Error("no connection had to outlast a move and a failure")
 	}
 }
 

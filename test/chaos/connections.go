@@ -83,6 +83,7 @@ type connectionCounts struct {
 	opened, unopened, promoted int
 	bytes                      int64
 	kept, survived             int // times that one was promised to outlast a round, and did
+	intact                     int // until the run closed them
 	broken, hung, void         int // where nothing was promised
 }
 
@@ -128,12 +129,17 @@ func (c *connections) spec(kind streams.Kind, survive, six bool) streams.Spec {
 	return s
 }
 
+// close counts the connections that are left. One that still owes its answer is silent.
 func (c *connections) close() {
-	c.cancel()
+	defer c.cancel()
+	defer time.AfterFunc(openTime, c.cancel).Stop()
 	for _, conn := range c.open {
+		report := streams.Report{Intact: 1}
 		if conn.checked != nil {
-			<-conn.checked
+			report = <-conn.checked
 		}
+		c.counts.judge(report, promise{}, false)
+		c.counts.intact += report.Intact
 		conn.Close()
 	}
 	c.server.Close()
@@ -144,6 +150,7 @@ func (c *connections) renew() (wrong []string) {
 	c.open = slices.DeleteFunc(c.open, func(conn *connection) bool {
 		old := time.Since(conn.opened) > lifetime && conn.checked == nil && (conn.lasting == nil || !conn.promoted)
 		if old {
+			c.counts.intact++
 			c.retire(conn)
 		}
 		return old

@@ -66,7 +66,7 @@ func report(o outing, t *tally) string {
 	c := t.connections
 	row("long connections", "%d with %d MB compared, %d of them promoted; %d more could not be opened", c.opened, c.bytes/1e6, c.promoted, c.unopened)
 	row("times that one had to outlast a round, and did", "%d in rounds of planned moves or harmless faults, %d promoted in a single fault; %d void", c.kept, c.survived, c.void)
-	row("connections that other rounds ended", "%d reset, %d silent for %v", c.broken, c.hung, hangTime)
+	row("how the connections ended", "%d kept; where nothing was promised, %d reset, and %d silent for %v or to the end", c.intact, c.broken, c.hung, hangTime)
 	row("packets from the address that were judged", "%d, %d of them void", t.packets, t.voidPackets)
 	row("changes of settings", "%d in force, %d not applied, %d of unknown outcome", t.writes.done, t.writes.refused, t.writes.unknown)
 	row("reads of settings", "%d behind a change of one's own, %d of what a node has", t.writes.reads, t.writes.local)

@@ -82,6 +82,7 @@ func (t *tally) add(w writes, c connectionCounts) {
 	t.connections.unopened += c.unopened
 	t.connections.promoted += c.promoted
 	t.connections.bytes += c.bytes
+	t.connections.intact += c.intact
 	t.connections.kept += c.kept
 	t.connections.survived += c.survived
 	t.connections.broken += c.broken

@@ -19,12 +19,8 @@ import (
 	"pen/test/streams"
 )
 
-// The virtual addresses on the servers' network, and the first server's IPv6 address.
-const (
-	backVIP  = "10.0.1.10"
-	backVIP6 = "fd00:0:0:b::10"
-	server6  = "fd00:0:0:b::1"
-)
+// backVIP is the virtual address on the servers' network.
+const backVIP = "10.0.1.10"
 
 // surviving returns the lines of a service with `survive` that passes a port on to the first server.
 func surviving(name string, port int, more ...string) []string {
@@ -141,32 +137,12 @@ func (s *suite) streamsOutlive(t *testing.T, to netip.Addr, departures ...depart
 }
 
 func TestConnectionsOutliveTheirHolder(t *testing.T) {
-	departures := []departure{byKill, byTransfer}
-	if !testing.Short() {
-		departures = append(departures, byPowerCut, byFreeze, byStop)
-	}
-	beginSurvival(t, 3).streamsOutlive(t, lab.VIP, departures...)
+	beginSurvival(t, 3).streamsOutlive(t, lab.VIP, byKill, byTransfer, byStop)
 }
 
 func TestConnectionsOutliveTheHolderOfAPair(t *testing.T) {
 	rig.Slow(t)
 	beginSurvival(t, 2, "gateway 10.0.0.100").streamsOutlive(t, lab.VIP, byPowerCut, byKill, byTransfer)
-}
-
-func TestIPv6ConnectionsOutliveTheirHolder(t *testing.T) {
-	rig.Slow(t)
-	s := prepareSurvival(t, 3, fmt.Sprintf("vip %s/64", lab.VIP6), "vip "+backVIP6+"/64",
-		"service long", "survive", fmt.Sprint("listen ", streams.PlainPort), fmt.Sprintf("server 0 address %s port %d", server6, streams.PlainPort))
-	must(t, s.Dual())
-	const enable = "cd /proc/sys/net/ipv6/conf; echo 0 >%[1]s/accept_dad; echo 0 >lo/disable_ipv6; echo 0 >%[1]s/disable_ipv6; ip addr add %[2]s/64 dev %[1]s nodad"
-	for i, n := range s.Nodes {
-		s.on(t, n, fmt.Sprintf(enable, "eth1", fmt.Sprint("fd00:0:0:b::", 11+i)))
-	}
-	_, err := s.RunServers(t.Context(), "sh", "-c", fmt.Sprintf(enable, "eth0", server6))
-	must(t, err)
-	must(t, s.Start(s.Nodes...))
-	s.well(t)
-	s.streamsOutlive(t, lab.VIP6, byKill, byFreeze, byTransfer)
 }
 
 // A node that has restarted, and has not reached the holder since, must not win against the one
@@ -204,22 +180,6 @@ func TestLastNodeResetsItsPromotedConnections(t *testing.T) {
 	s.Pen(holder).Wait(rig.Patience)
 	if r := s.check(set); r.Count(streams.Reset) != n {
 		t.Errorf("want all %d connections reset: %v", n, r.Err())
-	}
-}
-
-// The successor inherits the promoted connections, and the old holder drains the others. The
-// transfers fall at different ages of the connections, so some are promoted just before.
-func TestTransfersKeepConnectionsOfAnyAge(t *testing.T) {
-	rig.Slow(t)
-	s := beginSurvival(t, 3)
-	var sets []*streams.Set
-	for range 4 {
-		for range 5 {
-			sets = append(sets, s.open(streams.Spec{Kind: streams.Exchange, Count: 2, Addr: fmt.Sprint(lab.VIP, ":", streams.PlainPort), Every: 50 * time.Millisecond}))
-			time.Sleep(250 * time.Millisecond)
-		}
-		s.moveTo(s.others(s.holder(t))[0])
-		s.intact("after a transfer", sets...)
 	}
 }
 

@@ -17,6 +17,9 @@ import (
 	"pen/internal/admin/control"
 )
 
+// clusterPatience is the wait for the cluster itself, whose speed is not judged here.
+const clusterPatience = time.Minute
+
 // writeFiles configures the addresses and services of the families that the network has.
 func (r *run) writeFiles() (err error) {
 	text := r.Config + "timing wan\n"
@@ -88,15 +91,13 @@ type survival struct {
 // awaitHolder waits until a node answers for the addresses. The nodes that are down are not
 // asked. If there are none, the holder must also count on all the others.
 func (r *run) awaitHolder(down ...int) error {
-	return retry(r.ctx, 3*patience, func() error {
+	return retry(r.ctx, clusterPatience, func() error {
 		for i := range nodes {
 			node, s := (r.holder+i)%nodes, status{}
 			if slices.Contains(down, node) || r.ask(node, "cluster json", &s) != nil || !s.Address.Answering {
 				continue
 			}
-			if node != r.holder {
-				r.holder, r.moved = node, time.Now()
-			}
+			r.holder = node
 			ready := 0
 			for _, m := range s.Members {
 				if m.Alive && m.Eligible && m.Why == "" && m.Role == "voter" {
@@ -114,7 +115,7 @@ func (r *run) awaitHolder(down ...int) error {
 
 // moveTo returns when the node is the holder.
 func (r *run) moveTo(node int) error {
-	return retry(r.ctx, patience, func() (refused error) {
+	return retry(r.ctx, clusterPatience, func() (refused error) {
 		if r.holder != node {
 			refused = r.ask(r.holder, "cluster transfer "+r.Nodes[node].Name, nil)
 		}
@@ -141,7 +142,7 @@ func (r *run) promises() (p promises, err error) {
 	if !r.features {
 		return p, nil
 	}
-	err = retry(r.ctx, patience, func() error {
+	err = retry(r.ctx, clusterPatience, func() error {
 		var total status
 		var facts struct {
 			Services []struct {
@@ -183,7 +184,7 @@ func (r *run) strike(s step) (err error) {
 		fallthrough
 	case reload:
 		for i := range nodes { // the holder first, or a node with more addresses would take over
-			err = errors.Join(err, retry(r.ctx, patience, func() error { return r.ask((r.holder+i)%nodes, "reload", nil) }))
+			err = errors.Join(err, retry(r.ctx, clusterPatience, func() error { return r.ask((r.holder+i)%nodes, "reload", nil) }))
 		}
 		return errors.Join(err, r.awaitHolder())
 	case stop:
@@ -214,7 +215,7 @@ func (r *run) revive(s step) (err error) {
 		err = r.Start(node)
 	}
 	// The holder may not have noticed that it was away.
-	return errors.Join(err, retry(r.ctx, patience, func() error {
+	return errors.Join(err, retry(r.ctx, clusterPatience, func() error {
 		var own struct{ Settled, Quorum bool }
 		if err := r.ask(s.node, "cluster json", &own); err != nil || own.Settled && own.Quorum {
 			return err

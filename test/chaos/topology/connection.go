@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"pen/test/lab"
@@ -113,6 +114,10 @@ func (c *connection) open(ctx context.Context, from lab.Host) (err error) {
 	if c.near, err = from.Dial(ctx, c.network, to); err != nil {
 		return err
 	}
+	if tcp, ok := c.near.(*net.TCPConn); ok && c.busy && !c.reader {
+		// If a node acknowledges a request and then fails, this client still sends a next packet.
+		tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 3 * time.Second, Interval: time.Second, Count: 100})
+	}
 	size := small
 	if c.largeStart {
 		size = large
@@ -176,7 +181,10 @@ func (c *connection) carry(ctx context.Context, from io.Writer, size int) error 
 // carryDatagram repeats a datagram until it arrives. Repetitions of earlier ones may precede it.
 func (c *connection) carryDatagram(ctx context.Context, from io.Writer, sent []byte) error {
 	for got := make([]byte, len(sent)); ctx.Err() == nil; {
-		from.Write(sent)
+		// A client on the holder sends from the virtual address, and cannot once that has left.
+		if _, err := from.Write(sent); errors.Is(err, syscall.ENETUNREACH) && from == c.near {
+			return err
+		}
 		c.near.SetReadDeadline(time.Now().Add(pace))
 		for err := error(nil); !os.IsTimeout(err); {
 			if _, err = c.near.Read(got); bytes.Equal(got, sent) {

@@ -3,7 +3,6 @@
 package topology
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -22,7 +21,6 @@ type event struct {
 	from, to int   // the holder before and after
 	drains   bool  // the cluster said that a planned move keeps connections
 	began    time.Time
-	held     time.Duration // for how long the holder had been that
 }
 
 // record is the life of a connection.
@@ -101,9 +99,11 @@ func (c *record) promised() bool {
 // The exceptions, in the words of docs/connections.md.
 const (
 	exceptSuccessor = "a client that runs on the successor itself"
-	exceptUDP       = "UDP"
-	exceptReader    = "with its next packet"
-	exceptDraining  = "each client gets a reset with its next packet"
+	exceptOnNode    = "on a node that gains or loses the address"
+	exceptUDP       = "UDP has no reset"
+	exceptNoSurvive = "The service lacks `survive`"
+	exceptYoung     = "not promoted, and less than 4 seconds old"
+	exceptDraining  = "on a draining node that has failed or lost its holder"
 )
 
 // lossException returns why the manual allows the connection's last event to end it, if it does.
@@ -116,15 +116,23 @@ func (t Topology) lossException(c *record) string {
 
 // silenceException returns why the manual allows that the client is not told of a loss, if it does.
 func (t Topology) silenceException(c *record) string {
-	switch e := c.last; {
+	e := c.last
+	moves := e.from != e.to && (e.from == t.clientNode || e.to == t.clientNode)
+	endsDrain := e.fault.endsNode() && c.node == t.clientNode
+	switch {
+	case c.client.onNode() && (moves || endsDrain):
+		return exceptOnNode
 	case !c.reader:
 	case c.network == "udp":
 		return exceptUDP
 	case !e.fault.endsNode():
 	case c.node != e.from:
 		return exceptDraining
-	case c.node == e.node && e.fault != stop && (!c.survive || min(e.held, e.began.Sub(c.opened)) < sweepTime):
-		return exceptReader
+	case c.node != e.node || e.fault == stop:
+	case !c.survive:
+		return exceptNoSurvive
+	case e.began.Sub(c.opened) < sweepTime:
+		return exceptYoung
 	}
 	return ""
 }
@@ -151,7 +159,7 @@ func (t Topology) judge(c, control *record) (all []breach) {
 		all = append(all, breach{rule: 3})
 	}
 	if c.outcome() == silent {
-		all = append(all, breach{4, cmp.Or(t.silenceException(c), loss)})
+		all = append(all, breach{4, t.silenceException(c)})
 	}
 	return all
 }

@@ -21,7 +21,7 @@ const (
 	// patience is the wait for what has to happen. TCP's back-off doubles an outage.
 	patience = 20 * time.Second
 	// shortPatience is the wait for a connection that may stay silent.
-	shortPatience = 2 * time.Second
+	shortPatience = time.Second
 )
 
 // run is a plan on one cluster.
@@ -35,7 +35,6 @@ type run struct {
 
 	step    int // from 1
 	holder  int
-	moved   time.Time
 	open    []*connection
 	records []*record // in an order that depends only on the plan
 	err     error     // why it has ended early
@@ -105,14 +104,21 @@ func (r *run) serve(f family) error {
 
 func (r *run) playStep(s step) error {
 	// Both clusters begin with the same holder, whichever node has won the last election.
-	if err := r.check(event{name: "transfer before the fault", fault: transfer}, func() error { return r.moveTo(s.holder) }); err != nil {
+	if r.holder == s.holder {
+		for _, c := range r.open {
+			c.passed++
+		}
+	} else if err := r.check(event{name: "transfer before the fault", fault: transfer}, func() error { return r.moveTo(s.holder) }); err != nil {
 		return err
 	}
 	r.replace(s.early)
 	if err := r.check(event{name: "before the fault"}, r.awaitProtection); err != nil {
 		return err
 	}
-	if r.features && s.fault.endsNode() && s.node == r.holder {
+	needsSweep := func(c *connection) bool {
+		return c.survive && c.reader && c.network == "tcp" && c.node == r.holder && (c.client.onNode() || c.server.onNode())
+	}
+	if s.fault.endsNode() && s.fault != stop && s.node == r.holder && slices.ContainsFunc(r.open, needsSweep) {
 		time.Sleep(sweepTime - time.Second) // the promotions have taken the rest
 	}
 	r.replace(s.late)
@@ -186,7 +192,7 @@ func (r *run) check(e event, happen func() error) error {
 	if err != nil {
 		return err
 	}
-	e.step, e.from, e.drains, e.began, e.held = r.step, r.holder, promised.drains, time.Now(), time.Since(r.moved)
+	e.step, e.from, e.drains, e.began = r.step, r.holder, promised.drains, time.Now()
 	over, giveUp := make(chan struct{}), make([]func(), len(r.open))
 	var trying sync.WaitGroup
 	for i, c := range r.open {
@@ -204,7 +210,7 @@ func (r *run) check(e event, happen func() error) error {
 	for i, c := range r.open {
 		c.last, c.protected = e, promised.protects(c.stream)
 		wait := patience
-		if r.lossException(c.record) != "" || !c.promised() && r.silenceException(c.record) != "" {
+		if r.silenceException(c.record) != "" && (!c.promised() || r.lossException(c.record) != "") {
 			wait = shortPatience
 		}
 		defer time.AfterFunc(wait, giveUp[i]).Stop()
@@ -228,11 +234,11 @@ func (r *run) keepLogs(dir string) error {
 }
 
 // watchStalls notes when this process has not run for so long that a node may have
-// lost its lease: 30 % of the heartbeat timeout.
+// lost its lease, or given up the preparation of a move. Both take several wake-ups in a row.
 func (r *run) watchStalls() {
-	const limit = 300 * time.Millisecond
+	const limit = 150 * time.Millisecond
 	for last := time.Now(); r.ctx.Err() == nil; {
-		time.Sleep(limit / 6)
+		time.Sleep(limit / 5)
 		now := time.Now()
 		if now.Sub(last) > limit {
 			r.lastStall.Store(now.UnixNano())
