@@ -70,7 +70,7 @@ func (l *loop) onFlowTimer(c *conn) {
 	switch s.due = 0; {
 	case !c.frontend.settings.Load().Survive:
 		fl.survival = nil
-	case e.sources.isOnNode(c.server.Addr()) || e.sources.isOnNode(fl.sender()):
+	case e.sources.isOnNode(c.server.Addr()) || e.sources.isOnNode(fl.sender()) || e.sources.isBehindThisNode(fl.sender()):
 		s.reason = reasonOnNode
 		c.frontend.survival.refuse(s.reason)
 	case !e.sources.isVirtual(fl.clientSide().Local.Addr()) || scope != 0 || !l.repliesGoToHolder(c, source):

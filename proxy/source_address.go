@@ -22,7 +22,8 @@ type sources struct {
 	current atomic.Pointer[sourceTable] // never nil
 	mu      sync.Mutex                  // held while current is replaced
 
-	onNodes atomic.Pointer[map[netip.Addr]bool] // see Proxy.SetOnNodes; nil: none
+	onNodes  atomic.Pointer[map[netip.Addr]bool] // see Proxy.SetOnNodes; nil: none
+	unshared atomic.Pointer[[]netip.Prefix]      // likewise
 }
 
 // sourceTable is immutable.
@@ -42,8 +43,21 @@ func (s *sources) isVirtual(a netip.Addr) bool {
 // SetOnNodes says which addresses are on a node of the cluster, or in a container on one. While that
 // node is the holder, their packets to a virtual address never leave it, nor pass its kernel path.
 // So `survive` chooses no virtual source towards them, and their connections are not promoted.
-// Nobody may change addrs afterwards.
-func (p *Proxy) SetOnNodes(addrs map[netip.Addr]bool) { p.engine.sources.onNodes.Store(&addrs) }
+// unshared are this machine's subnets in which no other node has an address. Nobody may change
+// either afterwards.
+func (p *Proxy) SetOnNodes(addrs map[netip.Addr]bool, unshared ...netip.Prefix) {
+	p.engine.sources.onNodes.Store(&addrs)
+	p.engine.sources.unshared.Store(&unshared)
+}
+
+// isBehindThisNode reports whether a client is in a subnet that no other holder would have, as a
+// container is. For TCP the kernel path finds that out by itself.
+func (s *sources) isBehindThisNode(client netip.AddrPort) bool {
+	all := s.unshared.Load()
+	return all != nil && slices.ContainsFunc(*all, func(subnet netip.Prefix) bool {
+		return subnet.Contains(client.Addr().Unmap()) && !slices.ContainsFunc(s.current.Load().virtual, subnet.Contains)
+	})
+}
 
 func (s *sources) isOnNode(peer netip.AddrPort) bool {
 	all := s.onNodes.Load()

@@ -36,7 +36,7 @@ type SurveyConfig struct {
 	// Call sends a request to another node's Survey.Answer.
 	Call func(ctx context.Context, peer cluster.ID, request []byte) ([]byte, error)
 	// These get the results, see the methods of proxy.Proxy and Keeper.
-	SetOnNodes         func(map[netip.Addr]bool)
+	SetOnNodes         func(addrs map[netip.Addr]bool, unshared ...netip.Prefix)
 	ResetTowardsHolder func([]netip.Addr)
 	Withhold           func(bool)
 }
@@ -48,6 +48,7 @@ type Survey struct {
 	cfg     SurveyConfig
 	wake    wait.Signal
 	answers map[cluster.ID]answer // the last of each member, whose servers may outlive its pen; owned by Run
+	subnets []netip.Prefix        // of this machine, at the last question; owned by Run
 
 	mu      sync.Mutex // guards what follows
 	needs   Needs
@@ -126,9 +127,9 @@ func (s *Survey) question() (q question, needed bool) {
 	if len(servers) == 0 {
 		return q, false
 	}
-	own, _, _ := s.locate(nil) // at worst the question is longer
+	s.subnets, _, _ = s.locate(nil) // at worst the question is longer
 	return question{Kernel: needs.Kernel, Servers: slices.DeleteFunc(slices.Clone(servers), func(server netip.Addr) bool {
-		return slices.ContainsFunc(own, func(subnet netip.Prefix) bool { return subnet.Contains(server) })
+		return slices.ContainsFunc(s.subnets, func(subnet netip.Prefix) bool { return subnet.Contains(server) })
 	})}, true
 }
 
@@ -184,10 +185,21 @@ func (s *Survey) conclude(members []cluster.MemberStatus) {
 			anyStandby, anyKernel = true, anyKernel || !a.NoKernel
 		}
 	}
-	s.cfg.SetOnNodes(onNodes)
+	s.cfg.SetOnNodes(onNodes, s.unshared(members)...)
 	if anyStandby {
 		s.cfg.Withhold(!anyKernel)
 	}
+}
+
+// unshared returns this machine's subnets that connect it to no other node. A container bridge may
+// have the same address on all of them.
+func (s *Survey) unshared(members []cluster.MemberStatus) []netip.Prefix {
+	return slices.DeleteFunc(slices.Clone(s.subnets), func(subnet netip.Prefix) bool {
+		isNeighbour := func(a netip.Addr) bool { return subnet.Contains(a) && a != subnet.Addr() }
+		return slices.ContainsFunc(members, func(m cluster.MemberStatus) bool {
+			return subnet.Contains(m.Addr.Addr().Unmap()) || !m.Self && slices.ContainsFunc(s.hostedBy(m), isNeighbour)
+		})
+	})
 }
 
 // hostedBy returns the addresses that are known to be on a member's machine, in a new slice.

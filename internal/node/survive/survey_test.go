@@ -54,7 +54,7 @@ func TestSurvey(t *testing.T) {
 			}
 			return NewSurvey(SurveyConfig{Kernel: m, Locator: m}).Answer(cluster.ID{}, request)
 		},
-		SetOnNodes: func(all map[netip.Addr]bool) {
+		SetOnNodes: func(all map[netip.Addr]bool, _ ...netip.Prefix) {
 			onNodes = fmt.Sprint(slices.SortedFunc(maps.Keys(all), netip.Addr.Compare))
 		},
 		Withhold: func(on bool) { withheld = on },
@@ -85,5 +85,18 @@ func TestSurvey(t *testing.T) {
 		if withheld != step.withheld || onNodes != step.onNodes {
 			t.Errorf("%s: got withheld %v and %s, want %v and %s", step.name, withheld, onNodes, step.withheld, step.onNodes)
 		}
+	}
+}
+
+func TestOnlyContainerNetworksAreUnshared(t *testing.T) {
+	addr, subnet := netip.MustParseAddr, netip.MustParsePrefix
+	members := []cluster.MemberStatus{{Self: true, Addr: netip.MustParseAddrPort("10.1.0.1:1")}, {ID: cluster.ID{1}}}
+	want := []netip.Prefix{subnet("172.17.0.1/16"), subnet("172.18.0.1/16")}
+	s := &Survey{
+		subnets: append([]netip.Prefix{subnet("10.1.0.1/24"), subnet("10.0.1.1/24")}, want...),
+		answers: map[cluster.ID]answer{{1}: {Hosted: []netip.Addr{addr("10.0.1.2"), addr("172.17.0.1")}}},
+	}
+	if got := s.unshared(members); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
