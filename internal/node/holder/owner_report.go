@@ -52,6 +52,9 @@ func (o *Owner) Status() Status {
 
 // SettingsKnown says that this node knows the cluster's settings. Until then it holds nothing.
 func (o *Owner) SettingsKnown() {
+	if o.HasAddresses() && !o.Role().KnowsSettings() {
+		o.monitor.Joined()
+	}
 	o.roles.Handle(SettingsKnown, 0)
 	o.Recheck() // at once, or a node that reports a moment earlier gets the addresses
 }

@@ -70,7 +70,11 @@ type Monitor struct {
 	// SetImpaired sets why this node should not hold the address while another can; empty: no
 	// reason.
 	SetImpaired func(why string)
-	Log         *slog.Logger
+	// StandBack is SetImpaired for a reason that is no fault.
+	StandBack func(why string)
+	Log       *slog.Logger
+
+	untried atomic.Bool // see Joined
 
 	// Owned by Run.
 	lastQuery      time.Time // when servers were last tried here
@@ -95,6 +99,7 @@ func (r *Monitor) Run(ctx context.Context, holds func() bool) {
 		if time.Since(r.linksCheckedAt) >= networkCheckInterval {
 			r.linksCheckedAt, r.separateLink = time.Now(), r.OnSeparateLink()
 		}
+		r.firstCheck(ctx)
 		again := reachInterval
 		if holds() {
 			r.checkAsHolder(ctx)

@@ -1,0 +1,40 @@
+package reach
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"pen/cluster"
+)
+
+// Joined is called before a node that has just started becomes eligible. A holder that is drained,
+// or has a lower priority, may pass the addresses to it before any periodic check has run. The node
+// then stands back until it has compared itself with that holder.
+func (r *Monitor) Joined() {
+	members := r.Members()
+	self := slices.IndexFunc(members, func(m cluster.MemberStatus) bool { return m.Self })
+	if self >= 0 && slices.ContainsFunc(members, func(m cluster.MemberStatus) bool {
+		return !m.Self && (m.Holding || isUnheardLeader(m)) && (m.Drained || m.Priority < members[self].Priority)
+	}) {
+		r.StandBack("it has not tried the servers yet")
+		r.untried.Store(true)
+	}
+}
+
+// isUnheardLeader reports whether m leads, and has not yet said whether it holds the addresses.
+func isUnheardLeader(m cluster.MemberStatus) bool { return m.Leader && m.Heard.IsZero() }
+
+// firstCheck makes the comparison that Joined has asked for, if any.
+func (r *Monitor) firstCheck(ctx context.Context) {
+	if !r.untried.Load() || slices.ContainsFunc(r.Members(), isUnheardLeader) {
+		return
+	}
+	if missing := r.compareWithHolder(ctx); len(missing) > 0 {
+		r.unreachedHere = missing
+		r.SetImpaired(noServersText(missing[0]))
+	}
+	r.holderAsked = time.Time{} // a later fault need not wait for its turn
+	r.untried.Store(false)
+	r.StandBack("")
+}
