@@ -15,6 +15,9 @@ import (
 	"pen/test/chaos/topology"
 )
 
+// startGap is the time between two topologies, whose start takes the most CPU time.
+const startGap = 6 * time.Second
+
 // topologyPlans gives each topology a seed of its own, so that it can be repeated alone.
 func (o options) topologyPlans() (plans []*topology.Plan) {
 	for i := range o.topologies {
@@ -34,7 +37,10 @@ func (o options) runTopologies(ctx context.Context, say func(string, ...any)) (e
 	var group errgroup.Group
 	group.SetLimit(max(o.parallel, 1))
 	began := time.Now()
-	for _, p := range o.topologyPlans() {
+	for i, p := range o.topologyPlans() {
+		if i > 0 && ctx.Err() == nil {
+			time.Sleep(startGap)
+		}
 		group.Go(func() error {
 			if ctx.Err() != nil {
 				return nil

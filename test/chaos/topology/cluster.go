@@ -113,6 +113,19 @@ func (r *run) awaitHolder(down ...int) error {
 	})
 }
 
+// hasAddresses returns nil if the holder can use all virtual addresses. A reload returns before that.
+func (r *run) hasAddresses() error {
+	have, err := r.Nodes[r.holder].Run(r.ctx, "ip", "addr", "show", "-tentative")
+	for _, f := range r.families {
+		for _, subnet := range []string{f.front, f.back} {
+			if a := addr(subnet, virtualHost); !strings.Contains(have, a.String()+"/") {
+				err = errors.Join(err, fmt.Errorf("the holder lacks %s", a))
+			}
+		}
+	}
+	return err
+}
+
 // moveTo returns when the node is the holder.
 func (r *run) moveTo(node int) error {
 	return retry(r.ctx, clusterPatience, func() (refused error) {
@@ -186,7 +199,7 @@ func (r *run) strike(s step) (err error) {
 		for i := range nodes { // the holder first, or a node with more addresses would take over
 			err = errors.Join(err, retry(r.ctx, clusterPatience, func() error { return r.ask((r.holder+i)%nodes, "reload", nil) }))
 		}
-		return errors.Join(err, r.awaitHolder())
+		return errors.Join(err, r.awaitHolder(), retry(r.ctx, clusterPatience, r.hasAddresses))
 	case stop:
 		r.Pen(node).Signal(syscall.SIGTERM)
 	case kill:

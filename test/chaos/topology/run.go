@@ -53,7 +53,9 @@ func (p *Plan) Run(ctx context.Context, bin, logs string, t *Tally) (wrong, void
 	both.Go(func() { with.err = with.play(ctx, bin, filepath.Join(logs, "with")) })
 	both.Go(func() { without.err = without.play(ctx, bin, filepath.Join(logs, "without")) })
 	both.Wait()
-	wrong, void = t.add(with, without)
+	if ctx.Err() == nil { // an interruption ends all connections
+		wrong, void = t.add(with, without)
+	}
 	if len(wrong)+len(void) == 0 {
 		os.RemoveAll(logs)
 	}
