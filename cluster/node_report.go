@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/transport"
+	"pen/internal/base/wait"
 )
 
 // nodeReport is the status that a node sends to its peers, periodically and whenever it changes.
@@ -101,6 +103,15 @@ func (n nodeReport) capacity() election.Capacity {
 // couldHold reports whether the node could hold an address, if only as the last resort.
 func (n nodeReport) couldHold() bool { return n.LastResort || !n.capacity().IsZero() }
 
+// AwaitReports waits until every other node has reported again or counts as dead, which takes
+// reportLifetime at most. An earlier report may be the last of a dead node.
+func (n *Node) AwaitReports(ctx context.Context) error {
+	began := time.Now()
+	return wait.Until(ctx, reportInterval/20, func() bool {
+		return !n.peers.anyAlive(func(p peer) bool { return !p.at.After(began) })
+	})
+}
+
 // reporter builds this node's reports and takes in those of the others.
 type reporter struct {
 	core     *raftHandle
@@ -140,6 +151,14 @@ func (r *reporter) build() nodeReport {
 		o.Leadership = &l
 	}
 	return o
+}
+
+// forget drops what the others have reported. After a recovery, their terms and indexes may be ahead
+// of all that follow.
+func (r *reporter) forget() {
+	r.peers.forgetReports()
+	r.replica.target.Store(0)
+	r.self.status.update(func(own *ownStatus) { own.lastHeld = tenure{} })
 }
 
 // receive records another node's report. Its texts are sanitised, since any holder of the key can

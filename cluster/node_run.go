@@ -94,7 +94,7 @@ func (n *Node) joinAndRun(ctx context.Context) error {
 			err = n.prepareDisk(ctx, resetMembership)
 		}
 		if err == nil {
-			n.peers.forgetReports()
+			n.reports.forget()
 			c, err = n.startRaft(ctx, n.store.Meta.Load().Heartbeat) // as after a start
 		}
 		if r.done != nil {

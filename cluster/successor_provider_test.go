@@ -71,3 +71,23 @@ func TestUnprovenNodeDoesNotPreempt(t *testing.T) {
 		restsAt(t, c.nodes[1])
 	})
 }
+
+// A node may have heard of a term through a third node, without ever entering it.
+func TestRecoveryForgetsTheLastHolder(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.formThree()
+		n := c.nodes[0]
+		c.nodes[1].Self.recordTenure(tenure{parseID(c.nodes[2].ID()), 100})
+		time.Sleep(time.Second)
+		c.kill(1)
+		c.kill(2)
+		time.Sleep(time.Minute)
+		must(t, n.Recover(t.Context(), "test", "shop"))
+		restsAt(t, n)
+		n.Self.SetHolderStatus(HolderStatus{Holding: true})
+		if got, want := n.reports.build().LastHeld, (tenure{parseID(n.ID()), n.Lease().Term}); got != want {
+			t.Errorf("it reports %v as the last holder, want %v", got, want)
+		}
+	})
+}

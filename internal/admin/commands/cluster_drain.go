@@ -47,21 +47,35 @@ func (h *Handler) ownLoad() nodeLoad {
 
 // drainCheck answers `cluster drain NODE check`, which penctl repeats for `wait`.
 func (h *Handler) drainCheck(ctx context.Context, r request) error {
-	s := h.clusterStatus()
-	m, err := s.Find(r.arg(0))
-	if err != nil {
+	name, why, err := h.whyNeeded(ctx, r.arg(0))
+	if err == nil && why == "" { // that may rest on a node that has just been switched off
+		if err = h.node.AwaitReports(ctx); err == nil {
+			name, why, err = h.whyNeeded(ctx, r.arg(0))
+		}
+	}
+	switch {
+	case err != nil:
 		return replyError(r.w, fmt.Errorf("drain: %w", err))
+	case why != "":
+		fmt.Fprintf(r.w, "%s cannot be switched off yet: %s\n", name, why)
+	default:
+		fmt.Fprintf(r.w, "%s can be switched off\n", name)
+	}
+	return nil
+}
+
+// whyNeeded is stillNeeded with the current status and the node's current load.
+func (h *Handler) whyNeeded(ctx context.Context, node string) (name, why string, err error) {
+	s := h.clusterStatus()
+	m, err := s.Find(node)
+	if err != nil {
+		return "", "", err
 	}
 	var load nodeLoad
 	if m.Alive && h.queryJSON(ctx, m.ID.String(), askLoad, &load) != nil { // an older version, perhaps
 		load = nodeLoad{Holds: m.Holding, Draining: m.Draining, Left: m.ConnectionsLeft}
 	}
-	if why := s.stillNeeded(&m, load, h.Local().HasHolder()); why != "" {
-		fmt.Fprintf(r.w, "%s cannot be switched off yet: %s\n", s.nameOf(&m), why)
-	} else {
-		fmt.Fprintf(r.w, "%s can be switched off\n", s.nameOf(&m))
-	}
-	return nil
+	return s.nameOf(&m), s.stillNeeded(&m, load, h.Local().HasHolder()), nil
 }
 
 // stillNeeded returns why clients would suffer if m were switched off now; empty: they would not.
