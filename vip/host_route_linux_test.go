@@ -94,10 +94,13 @@ func TestOrphanedRoutesAreRemoved(t *testing.T) {
 				"192.0.2.1 dev lo proto 112", "blackhole 2001:db8::1 proto 112", "blackhole 10.9.0.100 proto 112",
 				"192.0.2.2 dev lo proto 112", "192.0.2.3 dev lo proto 4",
 			} {
-				a.run("sh", "-c", fmt.Sprintf("ip route add %s scope link metric 9 table %d", route, testTable))
+				a.run("sh", "-c", fmt.Sprintf("ip route add %s scope link metric 16777212 table %d", route, testTable))
+			}
+			for _, keepaliveds := range []string{"192.0.2.4", "2001:db8::4"} {
+				a.run("sh", "-c", fmt.Sprintf("ip route add %s dev eth0 proto 112 table %d", keepaliveds, testTable))
 			}
 			clean(a)
-			a.routes("192.0.2.2/32 112 9", "192.0.2.3/32 4 9")
+			a.routes("192.0.2.2/32 112 16777212", "192.0.2.3/32 4 16777212", "192.0.2.4/32 112 0", "2001:db8::4/128 112 1024")
 		})
 	}
 }

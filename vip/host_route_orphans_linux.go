@@ -51,13 +51,19 @@ func listHostRoutes() map[int][]Address {
 			head, attributes := nl.DeserializeRtMsg(m), m[unix.SizeofRtMsg:]
 			to, _ := netip.AddrFromSlice(attribute(attributes, unix.RTA_DST))
 			prefix, number := netip.PrefixFrom(to, int(head.Dst_len)), attribute(attributes, unix.RTA_TABLE)
-			if prefix.IsSingleIP() && len(number) == 4 {
+			if prefix.IsSingleIP() && len(number) == 4 && isOurMetric(attribute(attributes, unix.RTA_PRIORITY)) {
 				table := int(binary.NativeEndian.Uint32(number))
 				all[table] = append(all[table], Address{Prefix: prefix})
 			}
 		}
 	}
 	return all
+}
+
+// isOurMetric tells our routes from those of keepalived 2.0, which has the same protocol number. It
+// holds for the first eight million terms.
+func isOurMetric(value []byte) bool {
+	return len(value) == 4 && maxMetric-binary.NativeEndian.Uint32(value) < maxMetric/2
 }
 
 // removeLeftAddresses removes addrs with their routes, and all orphaned routes.
