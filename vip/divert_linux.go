@@ -197,6 +197,11 @@ func (d *diversion) route(s *diversionStage, addrs []netip.Addr, placements []pl
 		}
 	}
 	for _, p := range placements {
+		if p.addr.Is6() && !p.own.IsLinkLocalUnicast() {
+			// For a packet from an absent address, the kernel solicits neighbours only from such a one.
+			err = errors.Join(err, fmt.Errorf("vip %v: %s has no link-local address", p.addr, p.name))
+			continue
+		}
 		failed := putMarkedRoute(p)
 		if err = errors.Join(err, failed); failed == nil {
 			d.routed = append(d.routed, p)

@@ -3,6 +3,7 @@ package vip
 import (
 	"net"
 	"net/netip"
+	"os"
 	"strconv"
 	"strings"
 	"syscall"
@@ -96,6 +97,39 @@ func TestClientsOnADrainingNodeReachTheHolder(t *testing.T) {
 	a.do(line{Do: "want", Want: Desired{Term: 2}})
 	a.awaitNoDiversion()
 	mustAllWork(t, diverted)
+}
+
+func TestAForeignMarkDoesNotKeepAClient(t *testing.T) {
+	_, a, b := twoNodes(t)
+	k := a.masqueraded()
+	a.run("nft", "table inet other { chain c { type filter hook prerouting priority 0; tcp flags == syn meta mark set 0xff; }; }")
+	a.moveTo(b, 2, drainAddrs...)
+	a.divert()
+	mustAllWork(t, b.serve().connectFrom(drainAddrs, k))
+}
+
+func TestADivertingNodeFindsItsNeighbours(t *testing.T) {
+	for name, vip := range map[string]string{"no address in the subnet": "10.8.0.100/24", "no link-local address": "fd00:9::100/64"} {
+		t.Run(name, func(t *testing.T) {
+			l, addr := newLab(t), netip.MustParsePrefix(vip).Addr()
+			configure(t, l.nl, l.br, netip.MustParsePrefix("10.8.0.1/24"))
+			// Like many routers, the client ignores ARP requests from another subnet.
+			l.in(func() { must(t, os.WriteFile("/proc/sys/net/ipv4/conf/all/arp_ignore", []byte("2"), 0)) })
+			a, b := l.host(11), l.host(12)
+			a.run("sh", "-ec", "ip link set eth0 addrgenmode none; ip -6 address flush dev eth0 scope link")
+			a.startSteady(drainVIPs[0], vip+" dev eth0")
+			b.startSteady(drainVIPs[0], vip+" dev eth0")
+			a.holdLong(1, held)
+			kept := a.serve().connect(addr)
+			b.forwardTo(a)
+			a.moveTo(b, 2, addr)
+			a.call(drainOrder{Call: "RefuseNew"})
+			a.call(drainOrder{Call: "Divert", Add: a.flows()})
+			a.awaitLocal(false, drainAddrs[0])
+			a.forgetNeighbours()
+			kept.mustWork(t)
+		})
+	}
 }
 
 func TestAServerOnADrainingNodeAnswersTheHolder(t *testing.T) {

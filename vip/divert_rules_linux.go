@@ -16,6 +16,7 @@ import (
 //		TTL 1, as forwarded by the holder, or from an address: goto chain_0
 //		SYN: delete from flows4_0
 //		in flows4_0 or ports4_0, an ICMP error about such a flow, or its fragment: goto chain_0
+//		clear the mark
 //	}
 //	chain chain_0 { a fragment: add to noted4_0; set the mark }
 //	chain delivered { hook input; to an address: goto admit }
@@ -70,6 +71,7 @@ func (t ownedTable) setDiversionRules(s *diversionStage) {
 		t.addRule(classifyChain, matchSYN(), f.loadFlow(flowFields), []expr.Any{forget})
 	}
 	t.addClassification(keptFlows)
+	t.addRule(classifyChain, setKeptMark(0)) // the host may use the same bit
 
 	marked := &expr.Cmp{Op: expr.CmpOpNeq, Register: register, Data: make([]byte, 4)}
 	t.addRule(admitChain, append(loadMark(keptMark, 0), marked), setKeptMark(0), []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}})

@@ -53,6 +53,11 @@ func (g *gag) put(fence string, addrs []netip.Addr, placements []placement) {
 				arp.addRule(chain, r.match, r.action)
 			}
 		}
+		for _, p := range placements {
+			if p.foreign.Addr().Is4() {
+				arp.addRule(chain, probeFromOutside(p.foreign))
+			}
+		}
 	})
 	if err != nil {
 		g.unsupported = true

@@ -59,8 +59,7 @@ func requestRules(p placement) (rules []neighbourRule) {
 	}
 	network := expr.PayloadBaseNetworkHeader
 	askAs := func(sender netip.Addr, targets []expr.Any) {
-		const request = 1
-		match := slices.Concat(matchBytes(network, arpOperation, []byte{0, request}), targets, matchBytes(network, arpSender, p.addr.AsSlice()))
+		match := slices.Concat(matchARPRequest(), targets, matchBytes(network, arpSender, p.addr.AsSlice()))
 		rules = append(rules, neighbourRule{false, match, setBytes(expr.Payload{Base: network, Offset: arpSender}, sender.AsSlice())})
 	}
 	// A neighbour may ignore a sender outside its subnet, but must answer a probe (RFC 5227 2.5).
@@ -74,6 +73,19 @@ func requestRules(p placement) (rules []neighbourRule) {
 	// The kernel's own gratuitous ARP (arp_notify) asks nothing, and is left to be dropped.
 	askAs(sender, []expr.Any{load(register, network, arpTarget, 4), &expr.Cmp{Op: expr.CmpOpNeq, Register: register, Data: p.addr.AsSlice()}})
 	return rules
+}
+
+// probeFromOutside turns the ARP requests for a subnet into probes, if their sender is outside it. The
+// kernel does not ask in the name of a diverted address, so requestRules miss them.
+func probeFromOutside(subnet netip.Prefix) []expr.Any {
+	network, mask, first := expr.PayloadBaseNetworkHeader, net.CIDRMask(subnet.Bits(), 32), subnet.Addr().AsSlice()
+	return slices.Concat(matchARPRequest(),
+		matchMasked(network, arpTarget, mask, expr.CmpOpEq, first), matchMasked(network, arpSender, mask, expr.CmpOpNeq, first),
+		setBytes(expr.Payload{Base: network, Offset: arpSender}, netip.IPv4Unspecified().AsSlice()))
+}
+
+func matchARPRequest() []expr.Any {
+	return matchBytes(expr.PayloadBaseNetworkHeader, arpOperation, []byte{0, 1})
 }
 
 // replaceSolicitationSource changes the source address of a neighbour solicitation. The nftables
