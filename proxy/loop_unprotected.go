@@ -36,7 +36,7 @@ type unprotected struct {
 
 	mu        sync.Mutex                 // guards the rest
 	published map[loopConnID]*socketPair // nil: one sweep has seen it
-	lost      map[inet.Flow]bool         // until their peers have been challenged throughout one term
+	lost      []inet.Flow                // until their peers have been challenged throughout one term; immutable
 	terms     int                        // begun so far
 }
 
@@ -159,13 +159,10 @@ func (u *unprotected) inherit(s *survivalTable, lost []inet.Flow) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.replace(s, nil)
-	if u.terms++; u.lost == nil {
-		u.lost = map[inet.Flow]bool{}
+	if u.terms++; len(lost) > 0 {
+		u.lost = lost // from another holder, which has inherited the earlier ones
 	}
-	for _, flow := range lost {
-		u.lost[flow] = true
-	}
-	for flow := range u.lost {
+	for _, flow := range u.lost {
 		s.publish(recordKey(kindUnprotected, flow), nil)
 	}
 	u.inherited.Send()
@@ -178,7 +175,7 @@ func (u *unprotected) forgetLost(s *survivalTable, term int) {
 	if term != u.terms {
 		return
 	}
-	for flow := range u.lost {
+	for _, flow := range u.lost {
 		s.withdraw(recordKey(kindUnprotected, flow))
 	}
 	u.lost = nil
@@ -188,7 +185,7 @@ func (u *unprotected) forgetLost(s *survivalTable, term int) {
 // harm.
 func (e *engine) challengeLost(ctx context.Context) {
 	e.unprotected.mu.Lock()
-	lost, term := slices.Collect(maps.Keys(e.unprotected.lost)), e.unprotected.terms
+	lost, term := e.unprotected.lost, e.unprotected.terms
 	e.unprotected.mu.Unlock()
 	if len(lost) == 0 {
 		return
