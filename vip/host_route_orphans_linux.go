@@ -51,8 +51,10 @@ func listHostRoutes() map[int][]Address {
 			head, attributes := nl.DeserializeRtMsg(m), m[unix.SizeofRtMsg:]
 			to, _ := netip.AddrFromSlice(attribute(attributes, unix.RTA_DST))
 			prefix, number := netip.PrefixFrom(to, int(head.Dst_len)), attribute(attributes, unix.RTA_TABLE)
-			if prefix.IsSingleIP() && len(number) == 4 && isOurMetric(attribute(attributes, unix.RTA_PRIORITY)) {
-				table := int(binary.NativeEndian.Uint32(number))
+			if !prefix.IsSingleIP() || len(number) != 4 {
+				continue
+			}
+			if table := int(binary.NativeEndian.Uint32(number)); table == keptTable || isOurMetric(attribute(attributes, unix.RTA_PRIORITY)) {
 				all[table] = append(all[table], Address{Prefix: prefix})
 			}
 		}
