@@ -50,11 +50,11 @@ func (p *Proxy) SetOnNodes(addrs map[netip.Addr]bool, unshared ...netip.Prefix) 
 	p.engine.sources.unshared.Store(&unshared)
 }
 
-// isBehindThisNode reports whether a client is in a subnet that no other holder would have, as a
-// container is. For TCP the kernel path finds that out by itself.
+// isBehindThisNode reports whether a client sends from a virtual address, or is in a subnet that no
+// other holder would have, as a container is. For TCP the kernel path finds that out by itself.
 func (s *sources) isBehindThisNode(client netip.AddrPort) bool {
 	all := s.unshared.Load()
-	return all != nil && slices.ContainsFunc(*all, func(subnet netip.Prefix) bool {
+	return s.isVirtual(client.Addr()) || all != nil && slices.ContainsFunc(*all, func(subnet netip.Prefix) bool {
 		return subnet.Contains(client.Addr().Unmap()) && !slices.ContainsFunc(s.current.Load().virtual, subnet.Contains)
 	})
 }
