@@ -114,10 +114,6 @@ func (c *connection) open(ctx context.Context, from lab.Host) (err error) {
 	if c.near, err = from.Dial(ctx, c.network, to); err != nil {
 		return err
 	}
-	if tcp, ok := c.near.(*net.TCPConn); ok && c.busy && !c.reader {
-		// If a node acknowledges a request and then fails, this client still sends a next packet.
-		tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 3 * time.Second, Interval: time.Second, Count: 100})
-	}
 	size := small
 	if c.largeStart {
 		size = large
@@ -156,6 +152,10 @@ func (c *connection) outlast(ctx context.Context, over <-chan struct{}) error {
 	if c.serverEnd() != c.far {
 		return errNewFlow
 	}
+	if c.reader && c.network == "tcp" {
+		// A former holder can send for a moment after the way to it is gone.
+		return c.carry(ctx, c.near, small)
+	}
 	return nil
 }
 
@@ -170,6 +170,11 @@ func (c *connection) carry(ctx context.Context, from io.Writer, size int) error 
 		return c.carryDatagram(ctx, from, sent)
 	}
 	defer context.AfterFunc(ctx, func() { c.near.SetDeadline(time.Now()) })()
+	if tcp := c.near.(*net.TCPConn); from == c.near {
+		// If a node acknowledges the request and then fails, the client still sends a next packet.
+		tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 3 * time.Second, Interval: time.Second, Count: 100})
+		defer tcp.SetKeepAlive(false)
+	}
 	from.Write(sent) // only what the client reads counts
 	n, err := io.ReadFull(c.near, got)
 	if !bytes.Equal(got[:n], sent[:n]) {

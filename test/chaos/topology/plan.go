@@ -73,7 +73,7 @@ type stream struct {
 	network        string // tcp or udp
 	ipv6           bool
 	survive        bool // in the cluster that has the features
-	reader         bool // the client sends nothing after its greeting
+	reader         bool // after its greeting, the client never sends first
 	busy           bool // data flows during the faults
 	largeStart     bool // the first answer has several segments, like a certificate chain
 }
