@@ -112,8 +112,8 @@ func (m *machine) couldServe(a netip.Addr) bool {
 // fails": without its servers if a service has `source`, and without its route if it hears no better node.
 func (s *site) isStuck() bool {
 	return s.any(func(m *machine) bool {
-return m.answers() && (m.noServers && s.is("survive") || m.noRoute && !m.hasSuccessor())
-})
+		return m.answers() && (m.noServers && s.is("survive") || m.noRoute && !m.hasSuccessor())
+	})
 }
 
 // hasSuccessor reports whether m could pass all its addresses on.

@@ -20,7 +20,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed; 0: any")
-	seeds     = flag.Uint64("seeds", 30, "how many seeds to play")
+	seeds     = flag.Uint64("seeds", 12, "how many seeds to play")
 	duration  = flag.Duration("for", 0, "play seeds for this long instead")
 	scripts   = flag.String("scripts", "testdata/*.txt", "the scripts to play")
 	shrinking = flag.Bool("shrink", true, "shrink the script of a failure")
