@@ -429,6 +429,9 @@ func (f *Fallback) addrClaimed(e cluster.Evidence, s AnnouncerState, net vip.Pro
 	if e.Holds == cluster.HoldsNothing {
 		return age < e.Silence-hb-f.AnnounceDelay
 	}
+	if e.Holds == cluster.HoldsChallenger && net.Claimed.Before(f.since) {
+		return false // s.Since is of an earlier term until the address is held, and after a drain
+	}
 	return net.Claimed.After(s.Since.Add(f.AnnounceDelay))
 }
 

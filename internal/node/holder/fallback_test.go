@@ -424,3 +424,15 @@ func TestADrainedHolderKeepsTheAddress(t *testing.T) {
 		}
 	})
 }
+
+// A draining node has had the address since its own term, and the dead holder has claimed it since.
+func TestAChallengerIgnoresClaimsFromBeforeItsGrant(t *testing.T) {
+	now := time.Now()
+	f, draining := &Fallback{since: now.Add(-time.Second / 2)}, AnnouncerState{Held: true, Since: now.Add(-time.Minute)}
+	for age, want := range map[time.Duration]bool{time.Second: false, 0: true} {
+		claim := vip.ProbeResult{Claimed: now.Add(-age)}
+		if got := f.addrClaimed(cluster.Evidence{Holds: cluster.HoldsChallenger}, draining, claim, now, time.Second); got != want {
+			t.Errorf("a claim %v ago counts: %v, want %v", age, got, want)
+		}
+	}
+}
