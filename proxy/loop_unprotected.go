@@ -50,16 +50,21 @@ type loopConnID struct {
 
 // runUnprotected publishes and challenges, until ctx ends.
 func (e *engine) runUnprotected(ctx context.Context, services func() map[string]*frontend) {
-	sweep := time.NewTicker(unprotectedSweep)
-	defer sweep.Stop()
+	var challenger sync.WaitGroup
+	defer challenger.Wait()
+	challenger.Go(func() { e.runChallenges(ctx) }) // they take many seconds, and must not delay a sweep
+	for wait.Sleep(ctx, unprotectedSweep) {
+		e.sweepUnprotected(services())
+	}
+}
+
+func (e *engine) runChallenges(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-e.unprotected.inherited:
 			e.challengeLost(ctx)
-		case <-sweep.C:
-			e.sweepUnprotected(services())
 		}
 	}
 }
