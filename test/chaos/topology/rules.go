@@ -30,9 +30,10 @@ type record struct {
 	opened     time.Time
 	denied     string // the cluster's reasons, if an ordinary connection stayed unprotected
 
-	passed    int // events after which it worked, with the opening
-	survived  int // failures of the holder that it was promised to outlast, and did
-	moves     int // the same for planned moves
+	passed    int  // events after which it worked, with the opening
+	survived  int  // failures of the holder that it was promised to outlast, and did
+	moves     int  // the same for planned moves
+	orphaned  bool // its draining node has lost the holder, and resets it within seconds
 	last      event
 	protected bool  // before the last event, as the cluster said
 	err       error // what the client saw after it; nil: the connection was kept
@@ -44,6 +45,9 @@ func (c *record) note(err error) {
 		return
 	}
 	c.passed++
+	if e := c.last; e.fault.endsNode() && e.node == e.from && c.node != e.from && c.node != e.to {
+		c.orphaned = !c.protected
+	}
 	switch {
 	case c.last.from == c.last.to || !c.promised():
 	case c.last.fault == transfer:
@@ -88,6 +92,8 @@ func (c *record) promised() bool {
 	switch e := c.last; {
 	case c.protected:
 		return true
+	case c.orphaned:
+		return false
 	case e.fault == transfer:
 		return e.drains || e.from == e.to
 	case e.fault.endsNode():
