@@ -147,7 +147,7 @@ func (m *Mover) Status() Status {
 // Run follows the lease until ctx ends. No program runs when it returns.
 func (m *Mover) Run(ctx context.Context) {
 	defer m.begin(phase{})
-	for firstCheck := startCheck; ctx.Err() == nil; firstCheck = standbyRetry {
+	for firstCheck := startCheck; ctx.Err() == nil; {
 		p, _ := m.wanted()
 		m.begin(p)
 		working, stop := context.WithCancel(ctx)
@@ -163,6 +163,10 @@ func (m *Mover) Run(ctx context.Context) {
 		m.awaitEnd(ctx, p)
 		stop()
 		workers.Wait()
+		// A term has tried the provider. Otherwise the addresses have changed, and are untried.
+		if firstCheck = startCheck; p.holding {
+			firstCheck = standbyRetry
+		}
 	}
 }
 
