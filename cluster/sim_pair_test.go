@@ -120,8 +120,10 @@ func (s *pairSim) kill(i int, power, guard bool) {
 	n := s.nodes[i]
 	s.nodes[i] = nil
 	s.left[i] = n.until
-	if power || guard {
+	if power || guard || n.right == HoldsNothing {
 		s.left[i] = time.Now()
+	} else if !s.passes(i, 1-i) {
+		s.apart = time.Now() // its kernel's replies are lost, and no process is left to yield to the probes
 	}
 	boot := n.host.Hello
 	n.host.Vanish(power)
