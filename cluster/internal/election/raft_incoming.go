@@ -199,7 +199,7 @@ func (t *Transport) installSnapshot(rpc raft.RPC, last uint64) bool {
 		rpc.Respond(a.Response, a.Error)
 		return true
 	case <-t.stopped:
-		rpc.Respond(nil, raft.ErrTransportShutdown)
+		// No reply: the transport would go on to read the stream while raft still reads the snapshot.
 		return false
 	}
 }
