@@ -23,7 +23,7 @@ func (s *setup) shareTables(notes *Notes) {
 		switch {
 		case len(group) == 2, o.hasKeyword("hash"):
 		case o.hasKeyword("weight"), o.hasKeyword("leastconn"), o.hasKeyword("prio"):
-			notes.add(missing, o.at, "stick", "a service follows one other, so a client that first comes to a third may get two servers: replace `leastconn`, `weight` or `prio` by `hash machine` in all of them")
+			notes.add(danger, o.at, "stick", "a service follows one other, so a client that first comes to a third may get two servers: replace `leastconn`, `weight` or `prio` by `hash machine` in all of them")
 		default:
 			o.lines = slices.DeleteFunc(o.lines, func(l line) bool { return slices.Equal(l.words, []string{"no", "hash"}) })
 			o.say(o.at, "hash", "machine")

@@ -67,7 +67,7 @@ func (h *haproxy) line(s *statement) {
 	case h.ignored == "peers":
 		h.peer(s)
 	case h.ignored == "resolvers" && name == "nameserver":
-		h.notes.add(missing, s.at, name, "pen asks the name servers of the system: see to it that they know the servers' names")
+		h.notes.add(danger, s.at, name, "pen asks the name servers of the system: see to it that they know the servers' names")
 	case h.ignored != "":
 		t := ignoredSections[h.ignored]
 		h.notes.add(t.severity, s.at, h.ignored, t.text)

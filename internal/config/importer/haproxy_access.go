@@ -59,7 +59,7 @@ func clientList(sections ...*proxy) (entries [][]string, from config.Pos) {
 				last = more
 			default:
 				for _, s := range understood {
-					p.h.notes.add(missing, s.at, s.subject(2), "a service has one access list, which has the rules that count first: work these into it")
+					p.h.notes.add(danger, s.at, s.subject(2), "a service has one access list, which has the rules that count first: work these into it")
 				}
 			}
 			from = understood[0].at
@@ -109,7 +109,7 @@ func (p *proxy) stageList(all []*statement) (entries [][]string, understood []*s
 // lostExceptions reports rules that let some in whom a later rule refuses.
 func (p *proxy) lostExceptions(rules []*statement) {
 	for _, s := range rules {
-		p.h.notes.add(missing, s.at, s.subject(2), "the access list knows addresses alone, and refuses also those whom this let in: change the list")
+		p.h.notes.add(danger, s.at, s.subject(2), "the access list knows addresses alone, and refuses also those whom this let in: change the list")
 	}
 }
 
@@ -148,7 +148,7 @@ func (p *proxy) lostRule(s *statement, action string, rest []word) {
 	case strings.Contains(on, "src "):
 		text = "everybody gets through now: write the addresses as `acl` lines, and name that list in `client_acl`"
 	}
-	p.h.notes.add(missing, s.at, subject, text)
+	p.h.notes.add(danger, s.at, subject, text)
 }
 
 // condition reads the condition of a rule, and reports whether it is about addresses alone.

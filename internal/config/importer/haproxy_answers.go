@@ -40,9 +40,9 @@ func (p *proxy) readAnswers() {
 		case action == "redirect":
 			p.redirect(s)
 		case action == "return":
-			p.note(missing, s.at, s.subject(2), noAnswer)
+			p.note(danger, s.at, s.subject(2), noAnswer)
 		case slices.ContainsFunc(p.answered, func(r backendRule) bool { return r.from.arg(1) != "deny" }):
-			p.note(missing, s.at, s.subject(2), "the access list comes first, so a client that it denies no longer gets the answers of earlier rules: move `client_acl` to the services behind the routes")
+			p.note(danger, s.at, s.subject(2), "the access list comes first, so a client that it denies no longer gets the answers of earlier rules: move `client_acl` to the services behind the routes")
 		}
 	}
 }
@@ -100,16 +100,16 @@ func (p *proxy) routeToAnswer(s *statement, condition []word, a *answer) bool {
 		p.answered = append(p.answered, backendRule{one, s, to})
 	}
 	if c.narrowed {
-		p.note(missing, s.at, s.subject(2), "a route matches whole parts of names and paths, in their case, so /apiary and /API get through where /api does not: add a `route` for what else is meant")
+		p.note(danger, s.at, s.subject(2), "a route matches whole parts of names and paths, in their case, so /apiary and /API get through where /api does not: add a `route` for what else is meant")
 	}
 	cutsFirst := func(strip stripRule) bool {
 		return s.arg(0) == "redirect" || strip.from.at.File != s.at.File || strip.from.at.Line < s.at.Line
 	}
 	if slices.ContainsFunc(p.strips, cutsFirst) && slices.ContainsFunc(patterns, func(one pattern) bool { return one.path != "" }) {
-		p.note(missing, s.at, s.subject(2), "haproxy cuts a prefix off before this rule, and routes match the path that the client has sent: add the rule's routes with that prefix too")
+		p.note(danger, s.at, s.subject(2), "haproxy cuts a prefix off before this rule, and routes match the path that the client has sent: add the rule's routes with that prefix too")
 	}
 	if c.widened {
-		p.note(missing, s.at, s.subject(2), "a route also matches the paths below its own, which now get the same answer")
+		p.note(danger, s.at, s.subject(2), "a route also matches the paths below its own, which now get the same answer")
 	}
 	return true
 }
@@ -176,7 +176,7 @@ func (p *proxy) withAnswers(back *proxy) *proxy {
 	for _, to := range append(backendsOf(p.rules), cmp.Or(back, p)) {
 		for _, r := range to.answered {
 			if to != p {
-				p.note(missing, r.from.at, r.from.subject(2), "a client takes one route, so those who come from another frontend pass this rule: add its routes there")
+				p.note(danger, r.from.at, r.from.subject(2), "a client takes one route, so those who come from another frontend pass this rule: add its routes there")
 			}
 		}
 	}

@@ -45,7 +45,7 @@ func (p *proxy) listeners() (all []listener) {
 	all = p.joinFamilies(all)
 	for _, l := range all {
 		if l.v6only {
-			p.h.notes.add(missing, l.from.at, "v6only", "::: takes clients of IPv4, too: name an IPv6 address in `listen`")
+			p.h.notes.add(danger, l.from.at, "v6only", "::: takes clients of IPv4, too: name an IPv6 address in `listen`")
 		}
 	}
 	return all
@@ -56,7 +56,7 @@ func (p *proxy) addresses(s *statement, text string) (all []listener) {
 	host, port, ok := splitAddress(text)
 	switch {
 	case !ok:
-		p.h.notes.add(missing, s.at, s.subject(2), "pen listens on TCP and UDP ports and Unix sockets, and on nothing else")
+		p.h.notes.add(danger, s.at, s.subject(2), "pen listens on TCP and UDP ports and Unix sockets, and on nothing else")
 		return nil
 	case strings.HasPrefix(host, "/"):
 		return []listener{{listen: host}}
@@ -71,7 +71,7 @@ func (p *proxy) addresses(s *statement, text string) (all []listener) {
 		return nil
 	}
 	if last-first >= state.MaxServices {
-		p.h.notes.add(missing, s.at, s.subject(2), fmt.Sprintf("each port is a service, of which %d are the most: `dsr_if` with `listen ADDRESS` passes all ports on", state.MaxServices))
+		p.h.notes.add(danger, s.at, s.subject(2), fmt.Sprintf("each port is a service, of which %d are the most: `dsr_if` with `listen ADDRESS` passes all ports on", state.MaxServices))
 		return nil
 	}
 	for n := first; n <= last; n++ {
@@ -88,7 +88,7 @@ func (p *proxy) joinFamilies(all []listener) []listener {
 		if isAny && six >= 0 && all[six].tls == all[i].tls {
 			first, second := &all[min(i, six)], &all[max(i, six)]
 			if !slices.EqualFunc(first.lines, second.lines, func(a, b line) bool { return slices.Equal(a.words, b.words) }) {
-				p.h.notes.add(missing, second.from.at, "bind "+second.listen, fmt.Sprintf("IPv4 and IPv6 are one service, with the options of line %d", first.from.at.Line))
+				p.h.notes.add(danger, second.from.at, "bind "+second.listen, fmt.Sprintf("IPv4 and IPv6 are one service, with the options of line %d", first.from.at.Line))
 			}
 			first.listen, first.v6only = ":::"+port, false
 			all = slices.Delete(all, max(i, six), max(i, six)+1)
@@ -173,10 +173,10 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 			}
 		case "crl-file", "crt-ignore-err", "ca-ignore-err", "generate-certificates", "ca-sign-file", "strict-sni", "accept-netscaler-cip", "namespace", "interface",
 			"mode", "user", "group", "uid", "gid":
-			h.notes.add(missing, s.at, option, bindMissing[option])
+			h.notes.add(danger, s.at, option, bindMissing[option])
 		default:
 			if !bindValued[option] && !bindFlags[option] {
-				h.notes.add(missing, s.at, option, unknownWord)
+				h.notes.add(danger, s.at, option, unknownWord)
 				continue
 			}
 			h.notes.add(needless, s.at, option, notNeeded)

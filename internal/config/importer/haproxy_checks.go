@@ -1,6 +1,8 @@
 package importer
 
 import (
+	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -50,20 +52,20 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 	c := check{at: b.at, words: []string{"tcp"}, port: b.checksAt(), tls: b.checkTLS || b.tls && b.checkPort == 0}
 	for _, o := range servers {
 		if o.checked && o.checksAt() != c.port {
-			h.notes.add(missing, o.at, "port", "all servers of a service are checked at one port, or each at its own")
+			h.notes.add(danger, o.at, "port", "all servers of a service are checked at one port, or each at its own")
 			c.port = 0
 		}
-		if o.checked && (o.interval != b.interval || o.rise != b.rise || o.fall != b.fall) {
+		if o.checked && (o.interval != b.interval || o.fastInterval != b.fastInterval || o.rise != b.rise || o.fall != b.fall) {
 			h.notes.add(missing, o.at, "inter, rise, fall", checkedAlike)
 		}
 		if o.checked && o.checkTLS != b.checkTLS {
-			h.notes.add(missing, o.at, "check-ssl", checkedAlike)
+			h.notes.add(danger, o.at, "check-ssl", checkedAlike)
 		}
 	}
 	if from := back.get(checkSetting); from != nil {
 		c.at, c.words = from.at, []string{checkOptions[from.arg(1)]}
 		if c.words[0] == "exec" {
-			h.notes.add(missing, from.at, from.subject(2), lostCheck)
+			h.notes.add(danger, from.at, from.subject(2), lostCheck)
 			return
 		}
 		h.request(&c, back, from)
@@ -74,7 +76,7 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 	for _, o := range servers {
 		switch emergency := o.backup && slices.ContainsFunc(servers, func(b backendServer) bool { return !b.backup }); {
 		case emergency && o.checked && !c.onlyConnects():
-			h.notes.add(missing, o.at, "backup", "the `emergency` server is not checked, so it gets clients even while it would fail: make it a server with a greater `prio` if that matters")
+			h.notes.add(danger, o.at, "backup", "the `emergency` server is not checked, so it gets clients even while it would fail: make it a server with a greater `prio` if that matters")
 		case !emergency && !o.checked:
 			c.unchecked(h.notes, o.at)
 		}
@@ -117,18 +119,18 @@ func (h *haproxy) checkTransport(c *check, b backendServer) {
 	case kind == "tcp":
 		c.words[0] = "tls"
 	case !b.tls || !asClient:
-		h.notes.add(missing, b.at, "check-ssl", "this check does not begin with a TLS handshake, so it may fail on healthy servers: use `health tls`, or `health exec` with a program of yours")
+		h.notes.add(danger, b.at, "check-ssl", "this check does not begin with a TLS handshake, so it may fail on healthy servers: use `health tls`, or `health exec` with a program of yours")
 	}
 	if kind := c.words[0]; (kind == "https" || kind == "tls") && c.host != "" && (!b.tls || !asClient) {
 		if c.host == "localhost" { // few certificates have that name
 			c.host = ""
 			h.notes.add(missing, c.at, "Host localhost", "the check sends the server's address as Host: add `health_host localhost` if the certificate is valid for that name")
 		} else {
-			h.notes.add(missing, c.at, "Host "+c.host, "the check fails unless the server's certificate is valid for `health_host`")
+			h.notes.add(danger, c.at, "Host "+c.host, "the check fails unless the server's certificate is valid for `health_host`")
 		}
 	}
 	if b.checkProxy && (b.proxyOut == "" || !asClient) {
-		h.notes.add(missing, b.at, "check-send-proxy", "checks have a PROXY header only with `proxy_out` and at the server's own port, so this one may fail on healthy servers: remove `health_port`, or check a port that needs no header")
+		h.notes.add(danger, b.at, "check-send-proxy", "checks have a PROXY header only with `proxy_out` and at the server's own port, so this one may fail on healthy servers: remove `health_port`, or check a port that needs no header")
 	}
 }
 
@@ -154,7 +156,7 @@ func (h *haproxy) connectRules(c *check, rules []*statement) {
 			continue
 		}
 		if connected {
-			h.notes.add(missing, rule.at, rule.subject(2), lostCheck)
+			h.notes.add(danger, rule.at, rule.subject(2), lostCheck)
 			continue
 		}
 		connected = true
@@ -173,7 +175,7 @@ func (h *haproxy) connectRules(c *check, rules []*statement) {
 				i++
 				c.host = rule.arg(i)
 			case option != "default" && option != "linger":
-				h.notes.add(missing, rule.at, rule.subject(2), lostCheck)
+				h.notes.add(danger, rule.at, rule.subject(2), lostCheck)
 			}
 		}
 	}
@@ -199,7 +201,7 @@ func (h *haproxy) httpCheck(c *check, from *statement, rules []*statement) {
 			c.host = m[1]
 		}
 		if otherHeader.MatchString(hostHeader.ReplaceAllString(from.text(4), "")) {
-			h.notes.add(missing, from.at, from.subject(2), plainRequest)
+			h.notes.add(danger, from.at, from.subject(2), plainRequest)
 		}
 	}
 	h.connectRules(c, rules)
@@ -218,10 +220,10 @@ func (h *haproxy) httpCheck(c *check, from *statement, rules []*statement) {
 					if strings.EqualFold(value, "host") {
 						c.host = rule.arg(i + 2)
 					} else {
-						h.notes.add(missing, rule.at, rule.subject(2), plainRequest)
+						h.notes.add(danger, rule.at, rule.subject(2), plainRequest)
 					}
 				case "body", "body-lf", "uri-lf":
-					h.notes.add(missing, rule.at, rule.subject(2), plainRequest)
+					h.notes.add(danger, rule.at, rule.subject(2), plainRequest)
 				}
 			}
 		case "expect":
@@ -231,11 +233,11 @@ func (h *haproxy) httpCheck(c *check, from *statement, rules []*statement) {
 			case ok && words[0] != "body" && status == nil:
 				status = words
 			default:
-				h.notes.add(missing, rule.at, rule.subject(3), lostCheck)
+				h.notes.add(danger, rule.at, rule.subject(3), lostCheck)
 			}
 		case "connect", "comment", "send-state":
 		default:
-			h.notes.add(missing, rule.at, rule.subject(2), lostCheck)
+			h.notes.add(danger, rule.at, rule.subject(2), lostCheck)
 		}
 	}
 	expect := slices.Concat(status, body)
@@ -289,9 +291,14 @@ func (h *haproxy) checkTiming(c *check, back *proxy, b backendServer) {
 		to   *int
 	}{{b.rise, &c.rise}, {b.fall, &c.fall}} {
 		if n, err := strconv.Atoi(pair.text); err == nil {
-			*pair.to = min(n, 1000)
+			*pair.to = repeats(n, seconds(b.from, cmp.Or(b.fastInterval, b.interval)), c.interval)
 		} else {
 			h.notes.mistake(b.at, "rise and fall: %q is no number", pair.text)
 		}
+	}
+	fall, _ := strconv.Atoi(b.fall)
+	before, now := float64(fall)*(c.timeout+c.interval)-c.interval, float64(c.fall)*c.timeout
+	if now > before+10 { // haproxy's defaults give 8 s more, which the manual mentions
+		h.notes.add(missing, b.at, "fall", fmt.Sprintf("a server whose checks time out is down after %.0f s instead of %.0f s: lower `health_timeout`", now, before))
 	}
 }

@@ -11,7 +11,7 @@ func (h *haproxy) choice(s *service, back *proxy, servers []backendServer, clust
 	balance, at := "roundrobin", back.at
 	if from := back.get("balance"); from != nil && len(from.words) > 1 {
 		if balance, at = from.arg(1), from.at; !balances[balance] {
-			h.notes.add(missing, at, "balance "+balance, "pen chooses by the client's address, or in turn, and not by what is asked for")
+			h.notes.add(danger, at, "balance "+balance, "pen chooses by the client's address, or in turn, and not by what is asked for")
 			balance = "roundrobin"
 		}
 	}
@@ -27,7 +27,7 @@ func (h *haproxy) choice(s *service, back *proxy, servers []backendServer, clust
 	weighted := differ(regular)
 	switch {
 	case cookie && (remembered || weighted && balance != "leastconn" && balance != "first"):
-		h.notes.add(missing, at, "cookie", "a browser without the cookie gets a server in turn, or with `leastconn` by connections and weight: its address does not count")
+		h.notes.add(danger, at, "cookie", "a browser without the cookie gets a server in turn, or with `leastconn` by connections and weight: its address does not count")
 		if balance = "roundrobin"; weighted {
 			balance = "leastconn"
 		}
@@ -116,7 +116,7 @@ func (h *haproxy) memory(s *service, back *proxy) bool {
 			s.table = from.arg(4)
 		}
 		if from.arg(2) != "src" {
-			h.notes.add(missing, from.at, from.subject(3), noCookie)
+			h.notes.add(danger, from.at, from.subject(3), noCookie)
 		}
 	}
 	table := h.tableOwner(back, s.table).get("stick-table")
@@ -124,7 +124,7 @@ func (h *haproxy) memory(s *service, back *proxy) bool {
 		return remembered
 	}
 	if !remembered {
-		h.notes.add(missing, table.at, "stick-table", noRates)
+		h.notes.add(danger, table.at, "stick-table", noRates)
 		return false
 	}
 	for i := 1; i+1 < len(table.words); i++ {
@@ -143,7 +143,7 @@ func (h *haproxy) memory(s *service, back *proxy) bool {
 			}
 		case "store":
 			if strings.Contains(value, "rate") || strings.Contains(value, "cur") {
-				h.notes.add(missing, table.at, "store "+value, noRates)
+				h.notes.add(danger, table.at, "store "+value, noRates)
 			}
 		}
 	}

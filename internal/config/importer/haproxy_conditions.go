@@ -79,7 +79,7 @@ func (h *haproxy) holds(s *statement) bool {
 	case isDefined && strings.IndexByte(name, ')') == len(name)-1:
 		_, holds = h.env.value(strings.TrimSuffix(name, ")"))
 	default:
-		h.notes.add(missing, s.at, s.arg(0), "nobody can tell here whether this holds: the lines up to the next branch are taken")
+		h.notes.add(danger, s.at, s.arg(0), "nobody can tell here whether this holds: the lines up to the next branch are taken")
 		return true
 	}
 	return holds != not

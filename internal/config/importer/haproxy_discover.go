@@ -18,7 +18,7 @@ func (p *proxy) discover(b *backendServer, template bool) bool {
 	regular := !b.backup && !b.maintained && b.weight != 0
 	switch {
 	case b.hasSRV() && !regular:
-		p.h.notes.add(missing, b.at, b.from.subject(2), "servers from SRV records are all in service: `discover` has no backup, disabled or weight 0, so these are left out")
+		p.h.notes.add(danger, b.at, b.from.subject(2), "servers from SRV records are all in service: `discover` has no backup, disabled or weight 0, so these are left out")
 		return false
 	case b.hasSRV():
 		b.discovered, b.destination = true, "0"
@@ -39,7 +39,7 @@ func (w *writer) discovery(s *service, first int) int {
 		count = len(s.servers) - first
 	}
 	if slices.ContainsFunc(s.servers[:first], func(other server) bool { return other.discovered && strings.EqualFold(other.address, v.address) }) {
-		w.notes.add(missing, v.at, v.address, "a service has one `discover` for each name: this one is left out")
+		w.notes.add(danger, v.at, v.address, "a service has one `discover` for each name: this one is left out")
 		return count
 	}
 	words := []string{"discover", v.address}

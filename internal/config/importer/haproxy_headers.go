@@ -33,7 +33,11 @@ func (p *proxy) headerAction(s *statement) bool {
 
 // httpResponse takes over a rule about responses.
 func (p *proxy) httpResponse(s *statement) {
-	if !p.headerAction(s) {
+	switch action := s.arg(1); {
+	case p.headerAction(s):
+	case refuses[action], action == "redirect", action == "return":
+		p.note(danger, s.at, s.subject(2), "clients get the server's response now: let the servers do this")
+	default:
 		p.note(missing, s.at, s.subject(2), noChange)
 	}
 }
@@ -112,13 +116,13 @@ func (h *haproxy) headerLines(s *service, front *proxy, l *listener, sections ..
 		withTLS, without, _ := r.section.tlsCondition(r.condition)
 		switch {
 		case l == nil && !front.http():
-			h.notes.add(missing, r.from.at, r.from.subject(3), onlyListenerReads)
+			h.notes.add(danger, r.from.at, r.from.subject(3), onlyListenerReads)
 		case l == nil && withTLS != without:
 			h.notes.add(missing, r.from.at, r.from.subject(3), "behind a route `header` cannot depend on TLS: put the rule into the service that listens")
 		case l != nil && (l.tls && !withTLS || !l.tls && !without):
 		case !r.response && strings.EqualFold(r.name, forwardedProto) && s.value("http_forwarded") == "remove" && front.isTrueProtocol(r.headerRule):
 		case count == state.MaxHeaderRules:
-			h.notes.add(missing, r.from.at, r.from.subject(3), fmt.Sprintf("a service has at most %d header rules: the rest is left out", state.MaxHeaderRules))
+			h.notes.add(danger, r.from.at, r.from.subject(3), fmt.Sprintf("a service has at most %d header rules: the rest is left out", state.MaxHeaderRules))
 		default:
 			count++
 			s.say(r.from.at, strings.Fields(rule.String())...)
@@ -181,7 +185,7 @@ func (h *haproxy) valueDifferences(front *proxy, from *statement, rule state.Hea
 func (h *haproxy) routedHeaders(front, back *proxy) {
 	for _, r := range front.headers {
 		if !r.response && strings.EqualFold(r.name, "host") {
-			h.notes.add(missing, r.from.at, r.from.subject(3), "routes match the name that the client has sent, not the one that this rule sets")
+			h.notes.add(danger, r.from.at, r.from.subject(3), "routes match the name that the client has sent, not the one that this rule sets")
 		}
 		clashes := func(other headerRule) bool {
 			return other.response && strings.EqualFold(other.name, r.name) && (r.action != "add" || other.action != "add")

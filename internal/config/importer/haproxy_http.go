@@ -65,7 +65,7 @@ func (h *haproxy) cookie(s *service, p, back *proxy) bool {
 		return false
 	}
 	if !p.readsRequests(back) {
-		h.notes.add(missing, from.at, "cookie", onlyListenerReads)
+		h.notes.add(danger, from.at, "cookie", onlyListenerReads)
 		return false
 	}
 	has := func(option string) bool {

@@ -21,16 +21,16 @@ func (p *proxy) httpRequest(s *statement) {
 	case action == "set-path", strings.HasPrefix(action, "replace-path"):
 		p.rewritePath(s)
 	case action == "auth":
-		p.note(missing, s.at, s.subject(2), noAuth)
+		p.note(danger, s.at, s.subject(2), noAuth)
 	case strings.HasPrefix(action, "track-sc"), strings.HasPrefix(action, "sc-"):
-		p.note(missing, s.at, s.subject(2), noRates)
+		p.note(danger, s.at, s.subject(2), noRates)
 	case strings.HasPrefix(action, "capture"), strings.HasPrefix(action, "set-log-level"):
 		p.note(needless, s.at, s.subject(2), noLog)
 	case action == "use-service" && s.arg(2) == "prometheus-exporter":
 		p.h.notes.add(missing, s.at, s.arg(2), "`metrics PORT` gives figures to Prometheus, under other names")
 		p.stats = append(p.stats, s)
 	default:
-		p.note(missing, s.at, s.subject(2), noChange)
+		p.note(danger, s.at, s.subject(2), noChange)
 	}
 }
 
@@ -57,11 +57,11 @@ func (p *proxy) redirect(s *statement) {
 			p.note(missing, s.at, "redirect", "`redirect https` answers 301 or 308, which browsers remember; haproxy's code is 302 unless another is named")
 		}
 		if !plainRedirect.MatchString(text) {
-			p.note(missing, s.at, "redirect", "`redirect https [PORT]` sends all clients without TLS to the same URL: `route` and `acme_dir` make exceptions, a web server does the rest")
+			p.note(danger, s.at, "redirect", "`redirect https [PORT]` sends all clients without TLS to the same URL: `route` and `acme_dir` make exceptions, a web server does the rest")
 		}
 		return
 	}
-	p.note(missing, s.at, "redirect", noAnswer)
+	p.note(danger, s.at, "redirect", noAnswer)
 }
 
 // errorFile is only a loss if somebody has made the page: the others are what haproxy sends anyway.

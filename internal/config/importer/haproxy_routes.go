@@ -83,7 +83,7 @@ func (p *proxy) routeRule(s *statement) bool {
 	c := routeCondition{section: p}
 	patterns := c.read(s.words[3:])
 	if c.tooMany || len(p.rules)+len(patterns) > maxPatterns {
-		p.note(missing, s.at, "use_backend", tooManyRoutes)
+		p.note(danger, s.at, "use_backend", tooManyRoutes)
 		p.markRuleTranslated(s)
 		return true
 	}
@@ -94,7 +94,7 @@ func (p *proxy) routeRule(s *statement) bool {
 		p.rules = append(p.rules, backendRule{one, s, to})
 	}
 	if c.narrowed {
-		p.note(missing, s.at, "use_backend", "a route matches whole parts of names and paths, so /api is not /apiary: add a `route` for what else is meant")
+		p.note(danger, s.at, "use_backend", "a route matches whole parts of names and paths, so /api is not /apiary: add a `route` for what else is meant")
 	}
 	p.markRuleTranslated(s)
 	return true
@@ -241,7 +241,7 @@ func (h *haproxy) routed(to *setup, p, others *proxy, port int) (front service, 
 	}
 	rules, leftOut := withoutOrder(p.rules)
 	for _, r := range leftOut {
-		h.notes.add(missing, r.from.at, "use_backend", tooManyRoutes)
+		h.notes.add(danger, r.from.at, "use_backend", tooManyRoutes)
 	}
 	if others != nil && !slices.ContainsFunc(rules, func(r backendRule) bool { return r.pattern == everything }) {
 		rules = append(rules, backendRule{everything, &statement{at: p.at}, others})
@@ -278,7 +278,7 @@ func (h *haproxy) target(to *setup, p, back *proxy, port int) *service {
 	}
 	if back.answer != nil {
 		if !p.http() {
-			h.notes.add(missing, back.answer.at, "backend "+back.name, onlyListenerReads)
+			h.notes.add(danger, back.answer.at, "backend "+back.name, onlyListenerReads)
 		}
 		s.say(back.answer.at, back.answer.words...)
 		back.used()
@@ -292,7 +292,7 @@ func (h *haproxy) target(to *setup, p, back *proxy, port int) *service {
 	s.lines = slices.DeleteFunc(s.lines, func(l line) bool { return ofListeners[l.words[0]] })
 	for _, b := range servers {
 		if b.destination == "" && !b.isPath() || strings.ContainsAny(b.destination, "+-") {
-			h.notes.add(missing, b.at, "server", "behind a route a server has one port, whichever the client came to: that of the first `bind`")
+			h.notes.add(danger, b.at, "server", "behind a route a server has one port, whichever the client came to: that of the first `bind`")
 		}
 	}
 	h.addServers(s, port, servers, back)

@@ -34,17 +34,10 @@ type proxy struct {
 	answered       []backendRule // those of them that become routes
 	answer         *answer       // the one that answers all other requests; nil: none
 	stats          []*statement  // that ask for the statistics page
-	notes          []pendingNote
+	notes          []remark      // said if something of the section gets into the new file
 
 	asFrontend, asBackend int          // services with servers that were made of it
 	limited               []config.Pos // its servers that have a maxconn
-}
-
-// pendingNote is said if something of the section gets into the new file.
-type pendingNote struct {
-	severity      severity
-	at            config.Pos
-	subject, text string
 }
 
 // section begins one.
@@ -86,7 +79,7 @@ func (h *haproxy) section(s *statement) {
 // ignoredSections says what becomes of sections without an equal. The last ones only serve rules,
 // and what is lost is told where those stand.
 var ignoredSections = merged(
-	lost("pen forwards no logs: let the syslog server do it, or give it a service with `protocol udp`", "log-forward"),
+	dangerous("pen forwards no logs: let the syslog server do it, or give it a service with `protocol udp`", "log-forward"),
 	lost("name the certificate with ssl_certificate, others go into the directory of ssl_sni_path", "crt-store"),
 	lost("`acme NAME` and `acme_account` obtain and renew certificates", "acme"),
 	unneeded("pen asks the name servers of the system", "resolvers"),
@@ -131,7 +124,7 @@ func (p *proxy) child(s *statement) *proxy {
 
 // note says something about the section once it is known to be used.
 func (p *proxy) note(s severity, at config.Pos, subject, text string) {
-	p.notes = append(p.notes, pendingNote{s, at, subject, text})
+	p.notes = append(p.notes, remark{s, at, subject, text})
 }
 
 // used says what there is to say about a section of which something is in the new file.

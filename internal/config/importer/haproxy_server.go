@@ -10,17 +10,18 @@ import (
 type backendServer struct {
 	server
 	serverTLS
-	from        *statement
-	destination string // port as it was written: nothing, a number, or +N and -N
-	backup      bool
-	proxyOut    string // version of the PROXY protocol
-	checked     bool
-	checkTLS    bool
-	resolved    bool // looked up again and again
-	checkPort   int
-	interval    string
-	rise        string
-	fall        string
+	from         *statement
+	destination  string // port as it was written: nothing, a number, or +N and -N
+	backup       bool
+	proxyOut     string // version of the PROXY protocol
+	checked      bool
+	checkTLS     bool
+	resolved     bool // looked up again and again
+	checkPort    int
+	interval     string
+	fastInterval string // while the result is changing
+	rise         string
+	fall         string
 
 	checkProxy    bool // checks begin with a PROXY header, at whichever port
 	resetWhenDown bool
@@ -35,18 +36,18 @@ var serverValued = words("addr agent-addr agent-inter agent-port agent-send alpn
 
 // serverTreatments say what becomes of the options that need no code.
 var serverTreatments = merged(
-	lost("pen shows servers no certificate, and reads no lists of revoked ones", "crt", "crl-file"),
+	dangerous("pen shows servers no certificate, and reads no lists of revoked ones", "crt", "crl-file"),
 	lost("`health_host` is the name in checks", "check-sni"),
 	lost("with `http` servers get HTTP/1.1, and HTTP/2 for gRPC", "alpn", "npn"),
-	lost("no program on the server tells pen how it is: take it out with `penctl server NAME disable`", "agent-check", "agent-addr", "agent-port", "agent-inter", "agent-send"),
-	lost("servers get what clients send, or with `http` HTTP/1.1 and gRPC", "proto"),
-	lost("a server is checked at its own address", "addr"),
+	dangerous("no program on the server tells pen how it is: take it out with `penctl server NAME disable`", "agent-check", "agent-addr", "agent-port", "agent-inter", "agent-send"),
+	dangerous("servers get what clients send, or with `http` HTTP/1.1 and gRPC", "proto"),
+	dangerous("a server is checked at its own address", "addr"),
 	unneeded("pen makes the values of its `cookie` itself", "cookie"),
-	lost(noAnswer, "redir"),
-	lost("pen reaches servers directly", "socks4", "namespace", "check-via-socks4"),
-	lost("a server is judged by its own checks and by connecting to it", "track", "observe", "on-error", "error-limit"),
-	lost("connections to backup servers stay when a server is back: `penctl server NAME close` ends them", "on-marked-up"),
-	unneeded(byItself, "fastinter", "downinter", "init-addr", "resolve-net", "resolve-opts",
+	dangerous(noAnswer, "redir"),
+	dangerous("pen reaches servers directly", "socks4", "namespace", "check-via-socks4"),
+	dangerous("a server is judged by its own checks and by connecting to it", "track", "observe", "on-error", "error-limit"),
+	dangerous("connections to backup servers stay when a server is back: `penctl server NAME close` ends them", "on-marked-up"),
+	unneeded(byItself, "downinter", "init-addr", "resolve-net", "resolve-opts",
 		"stick", "non-stick", "no-agent-check", "init-state"),
 	unneeded(notNeeded, "minconn", "maxqueue", "strict-maxconn", "id", "tfo", "no-tfo", "tcp-ut", "max-reuse", "pool-low-conn", "pool-max-conn", "pool-purge-delay", "ws", "ciphers", "ciphersuites",
 		"ssl-max-ver", "ssl-min-ver", "no-sslv3", "no-tlsv10", "no-tlsv11", "no-tlsv12", "no-tlsv13", "force-tlsv12", "force-tlsv13", "force-tlsv10", "force-tlsv11", "force-sslv3",
@@ -121,10 +122,10 @@ func (p *proxy) serverAddress(b *backendServer, s *statement, i int) bool {
 	host, port, ok := splitAddress(s.arg(i))
 	switch {
 	case !ok:
-		p.h.notes.add(missing, s.at, s.subject(i+1), "pen connects to addresses, names and Unix sockets, and to nothing else")
+		p.h.notes.add(danger, s.at, s.subject(i+1), "pen connects to addresses, names and Unix sockets, and to nothing else")
 		return false
 	case host == "" || host == "0.0.0.0" || host == "*":
-		p.h.notes.add(missing, s.at, s.subject(i+1), "pen connects to servers that are named, not to where the client wanted to go")
+		p.h.notes.add(danger, s.at, s.subject(i+1), "pen connects to servers that are named, not to where the client wanted to go")
 		return false
 	}
 	b.address, b.destination = host, port
@@ -196,6 +197,8 @@ func (b *backendServer) options(p *proxy, s *statement, options []word, inherite
 			number(&b.checkPort)
 		case "inter":
 			b.interval = value
+		case "fastinter":
+			b.fastInterval = value
 		case "rise":
 			b.rise = value
 		case "fall":
@@ -229,7 +232,7 @@ func (b *backendServer) options(p *proxy, s *statement, options []word, inherite
 		default:
 			t, ok := serverTreatments[option]
 			if !ok {
-				t = treatment{severity: missing, text: unknownWord}
+				t = treatment{severity: danger, text: unknownWord}
 			}
 			say(t.severity, option, t.text)
 		}

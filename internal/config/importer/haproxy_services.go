@@ -24,15 +24,15 @@ func (h *haproxy) services(to *setup) {
 		case p.set["disabled"] != nil:
 			p.leaveOut(needless, "is disabled")
 		case p.set["mode"] != nil && p.set["mode"].arg(1) != "tcp" && p.set["mode"].arg(1) != "http":
-			p.leaveOut(missing, "pen carries connections, of HTTP, too, and UDP; this is something else")
+			p.leaveOut(danger, "pen carries connections, of HTTP, too, and UDP; this is something else")
 		case back != nil || len(p.rules) > 0 || len(p.redirects) > 0:
 			h.serve(to, p, back)
 		case len(p.stats) > 0 && len(p.backends) == 0:
 			h.statsPage(to, p)
 		case len(p.backends) > 0:
-			p.leaveOut(missing, noServer+"; "+noRules)
+			p.leaveOut(danger, noServer+"; "+noRules)
 		default:
-			p.leaveOut(missing, noServer)
+			p.leaveOut(danger, noServer)
 		}
 	}
 	for _, p := range h.proxies {
@@ -74,7 +74,7 @@ func (h *haproxy) backendOf(p *proxy) *proxy {
 		if p.routeRule(s) {
 			continue
 		}
-		p.note(missing, s.at, "use_backend", noRules)
+		p.note(danger, s.at, "use_backend", noRules)
 		p.lostConditions(s.words[min(2, len(s.words)):])
 		if !slices.Contains(others, s.arg(1)) {
 			others = append(others, s.arg(1))
@@ -85,7 +85,7 @@ func (h *haproxy) backendOf(p *proxy) *proxy {
 	}
 	if name == "" && len(others) == 1 && len(p.rules) == 0 {
 		name = others[0]
-		p.note(missing, p.backends[0].at, p.backends[0].subject(2), "everybody gets these servers now, whatever the condition: `client_acl` keeps clients out")
+		p.note(danger, p.backends[0].at, p.backends[0].subject(2), "everybody gets these servers now, whatever the condition: `client_acl` keeps clients out")
 	}
 	return h.backend(name)
 }
@@ -117,7 +117,7 @@ func (h *haproxy) serve(to *setup, p, back *proxy) {
 	sections := []*proxy{p} // whose header rules the listening services get
 	switch {
 	case len(listeners) == 0:
-		p.leaveOut(missing, "nothing is left on which pen could listen")
+		p.leaveOut(danger, "nothing is left on which pen could listen")
 		return
 	case len(p.rules) > 0:
 		common, targets = h.routed(to, p, back, listeners[0].port)
@@ -154,7 +154,7 @@ func (h *haproxy) serve(to *setup, p, back *proxy) {
 			h.addServers(s, l.port, servers, back)
 			s.limitQueue() // a bind may have a maxconn of its own
 		default:
-			h.notes.add(missing, l.from.at, "bind "+l.listen, noServer)
+			h.notes.add(danger, l.from.at, "bind "+l.listen, noServer)
 			continue
 		}
 		if s.value("redirect") != "https" {
@@ -246,11 +246,11 @@ func (h *haproxy) addServers(s *service, port int, servers []backendServer, back
 		case s.backup == nil && !b.maintained:
 			s.backup = &b.server
 		default:
-			h.notes.add(missing, b.at, "backup", "a service has one server of last resort: the first of them")
+			h.notes.add(danger, b.at, "backup", "a service has one server of last resort: the first of them")
 		}
 	}
 	if o := back.get("option allbackups"); o != nil && slices.ContainsFunc(servers, func(b backendServer) bool { return b.backup || b.prio > 2 }) {
-		h.notes.add(missing, o.at, "option allbackups", "one server at a time stands in for those that have failed")
+		h.notes.add(danger, o.at, "option allbackups", "one server at a time stands in for those that have failed")
 	}
 }
 

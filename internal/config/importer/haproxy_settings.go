@@ -136,7 +136,7 @@ func (h *haproxy) proxyHeaders(s *service, servers []backendServer) {
 			version = b.proxyOut
 		}
 		if b.proxyOut != version {
-			h.notes.add(missing, b.at, "send-proxy", "all servers of a service get a PROXY header of one version, or none: here none does")
+			h.notes.add(danger, b.at, "send-proxy", "all servers of a service get a PROXY header of one version, or none: here none does")
 			return
 		}
 	}

@@ -36,7 +36,7 @@ func (p *proxy) rewritePath(s *statement) {
 			return
 		}
 	}
-	p.note(missing, s.at, s.subject(2), "`route NAME/PATH SERVICE strip` cuts a prefix off, and pen changes paths in no other way: let the servers do it")
+	p.note(danger, s.at, s.subject(2), "`route NAME/PATH SERVICE strip` cuts a prefix off, and pen changes paths in no other way: let the servers do it")
 }
 
 // holdsBelow reports whether the condition of s holds for all requests below a prefix.
@@ -88,7 +88,7 @@ func (p *proxy) stripsPath(r backendRule) (strips bool) {
 			p.h.stripped[strip.from] = true
 			p.h.markWithLists(r.to, strip.from)
 		case strings.HasPrefix(r.path, strip.prefix+"/"):
-			p.h.notes.add(missing, strip.from.at, strip.from.subject(2), "`strip` cuts off the whole path of a route, so the route for "+r.name+r.path+" cuts nothing off")
+			p.h.notes.add(danger, strip.from.at, strip.from.subject(2), "`strip` cuts off the whole path of a route, so the route for "+r.name+r.path+" cuts nothing off")
 		}
 	}
 	return strips
@@ -99,7 +99,7 @@ func (h *haproxy) lostStrips() {
 	for _, p := range h.proxies {
 		for _, strip := range p.strips {
 			if p.inFile && !h.stripped[strip.from] {
-				h.notes.add(missing, strip.from.at, strip.from.subject(2), "no route has this prefix, so it stays in the path: add `route NAME"+strip.prefix+" SERVICE strip`")
+				h.notes.add(danger, strip.from.at, strip.from.subject(2), "no route has this prefix, so it stays in the path: add `route NAME"+strip.prefix+" SERVICE strip`")
 			}
 		}
 	}

@@ -19,7 +19,7 @@ func (h *haproxy) dialogue(c *check, rules []*statement) {
 		if rule.arg(1) == "connect" || rule.arg(1) == "comment" || redis && h.redisRule(c, rule) {
 			h.markTranslated(rule.at)
 		} else {
-			h.notes.add(missing, rule.at, "tcp-check", lostCheck)
+			h.notes.add(danger, rule.at, "tcp-check", lostCheck)
 		}
 	}
 }

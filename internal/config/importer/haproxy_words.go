@@ -33,6 +33,10 @@ func lost(text string, words ...string) map[string]treatment {
 	return all(treatment{severity: missing, text: text}, words)
 }
 
+func dangerous(text string, words ...string) map[string]treatment {
+	return all(treatment{severity: danger, text: text}, words)
+}
+
 func unneeded(text string, words ...string) map[string]treatment {
 	return all(treatment{severity: needless, text: text}, words)
 }
@@ -109,16 +113,17 @@ var proxyWords = merged(
 		"http-response":          {translate: (*proxy).httpResponse},
 		"http-after-response":    {translate: (*proxy).httpResponse},
 	},
-	lost(noRules, "use-server", "force-persist", "ignore-persist", "use-fcgi-app", "tcp-request", "tcp-response", "option http_proxy"),
-	lost(noChange, "rspdel", "rspidel", "rsprep", "rspirep", "reqdel", "reqidel",
-		"compression", "filter", "http-send-name-header", "unique-id-header", "unique-id-format", "option originalto"),
-	lost(noFilter, "reqdeny", "reqideny", "reqallow", "reqiallow", "reqpass", "reqipass", "reqtarpit", "reqitarpit", "rspdeny", "rspideny"),
-	lost(noRates, "rate-limit"),
-	lost("the port of `web` has /healthz and /readyz", "monitor-uri", "monitor", "monitor-net"),
+	dangerous(noRules, "use-server", "force-persist", "ignore-persist", "use-fcgi-app", "tcp-request", "tcp-response", "option http_proxy"),
+	dangerous(noChange, "filter", "reqdel", "reqidel"),
+	lost(noChange, "rspdel", "rspidel", "rsprep", "rspirep",
+		"compression", "http-send-name-header", "unique-id-header", "unique-id-format", "option originalto"),
+	dangerous(noFilter, "reqdeny", "reqideny", "reqallow", "reqiallow", "reqpass", "reqipass", "reqtarpit", "reqitarpit", "rspdeny", "rspideny"),
+	dangerous(noRates, "rate-limit"),
+	dangerous("the port of `web` has /healthz and /readyz", "monitor-uri", "monitor", "monitor-net"),
 	lost(noErrorPages, "errorloc", "errorloc302", "errorloc303", "errorfiles", "http-error"),
-	lost(noCookie, "appsession", "persist", "stick store-response", "stick"),
+	dangerous(noCookie, "appsession", "persist", "stick store-response", "stick"),
 	lost(noMail, "email-alert"),
-	lost("pen connects to servers that are named, not to where the client wanted to go", "option transparent", "transparent"),
+	dangerous("pen connects to servers that are named, not to where the client wanted to go", "option transparent", "transparent"),
 	unneeded(noLog, "log-format", "error-log-format", "log-format-sd", "log-tag", "capture", "declare", "option dontlognull", "option dontlog-normal",
 		"option log-separate-errors", "option logasap", "option log-health-checks", "log-steps"),
 	unneeded(byItself, "option redispatch", "redispatch", "retries", "option persist", "option clitcpka", "option splice-auto", "option splice-request",
@@ -170,9 +175,9 @@ func (h *haproxy) word(p *proxy, s *statement) {
 	t, words, ok := treatmentOf(proxyWords, s)
 	switch {
 	case !ok && (s.arg(0) == "option" || s.arg(0) == "timeout"):
-		p.note(missing, s.at, s.subject(2), unknownWord)
+		p.note(danger, s.at, s.subject(2), unknownWord)
 	case !ok:
-		p.note(missing, s.at, s.subject(1), unknownWord)
+		p.note(danger, s.at, s.subject(1), unknownWord)
 	case t.translate != nil:
 		t.translate(p, s)
 	default:

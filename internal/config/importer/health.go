@@ -2,6 +2,7 @@ package importer
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -61,6 +62,18 @@ func (c *check) say(s *service) {
 	s.say(c.at, "health_all_down", "refuse")
 }
 
+// repeats returns the value of fall or rise with which pen takes as long for its verdict as count
+// checks that are the given seconds apart. After an unexpected result pen checks four times per
+// interval.
+func repeats(count int, apart, interval float64) int {
+	if count <= 1 || interval <= 0 {
+		return count
+	}
+	return int(min(math.Round(4*float64(count-1)*apart/interval)+1, maxRepeats))
+}
+
+const maxRepeats = 1000
+
 // onlyConnects reports whether the check finds no more than a client's connect would.
 func (c *check) onlyConnects() bool { return c.words[0] == "tcp" && c.port == 0 }
 
@@ -70,7 +83,7 @@ func (c *check) unchecked(notes *Notes, at config.Pos) {
 		notes.add(needless, at, "server without a check", "pen checks all servers of a service; this one passes if it accepts connections")
 		return
 	}
-	notes.add(missing, at, "server without a check", "pen checks all servers of a service, so this one gets no clients unless it passes the same check")
+	notes.add(danger, at, "server without a check", "pen checks all servers of a service, so this one gets no clients unless it passes the same check")
 }
 
 // spareMySQL replaces bare connects to the port of MySQL, which blocks addresses that never log in.

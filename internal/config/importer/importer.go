@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -86,12 +85,14 @@ func (o Options) translate(sources ...*source) ([]File, *Notes, error) {
 	}
 	var files []File
 	if len(j.parts) > 1 && o.Dir != "" {
+		common := len(j.notes.dangers)
 		for i := range j.parts {
+			j.notes.dangers = j.notes.dangers[:common]
 			files = append(files, j.files(i)...)
 		}
 	} else {
 		for _, p := range j.parts[min(1, len(j.parts)):] {
-			j.notes.add(missing, p.blocks[0].at, p.blocks[0].subject(2), oneNode+", with the first instance's priority and the checks of all: "+
+			j.notes.add(danger, p.blocks[0].at, p.blocks[0].subject(2), oneNode+", with the first instance's priority and the checks of all: "+
 				"`--output DIR` writes an instance of pen for each, so that they move independently")
 		}
 		files = j.files(allParts)
@@ -125,7 +126,7 @@ func (j *importJob) files(index int) []File {
 	switch {
 	case len(to.services) > 0:
 	case len(j.haproxy) > 0:
-		j.notes.add(missing, j.at, "", "nothing is left on which pen could listen: add `listen` and `server`")
+		j.notes.add(danger, j.at, "", "nothing is left on which pen could listen: add `listen` and `server`")
 	case !to.clustered():
 		j.notes.add(missing, j.at, "", "no services: import haproxy.cfg as well, or add `listen` and `server`")
 	}
@@ -144,8 +145,6 @@ func (j *importJob) files(index int) []File {
 		}
 	}
 	w.setup(to)
-	var text bytes.Buffer
-	_, _ = w.draft.WriteTo(&text) // a buffer does not fail
-	file.Text = text.Bytes()
+	file.Text = w.draft.withDangers(j.notes.dangers).text()
 	return append(w.scripts, file)
 }

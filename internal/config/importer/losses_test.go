@@ -16,6 +16,9 @@ func (c translation) run(t *testing.T, file, head, tail string) {
 	t.Run(c.name, func(t *testing.T) {
 		out, notes, _ := translated(t, parseSource(t, file, strings.ReplaceAll(head+c.text+tail, "; ", "\n")+"\n"))
 		for _, w := range c.want {
+			if w == "!warning" && strings.Contains(notes, ": danger: ") {
+				t.Errorf("want no danger in\n%s%s", out, notes)
+			}
 			if text, not := strings.CutPrefix(w, "!"); strings.Contains(out+notes, text) == not {
 				t.Errorf("want %q in\n%s%s", w, out, notes)
 			}
@@ -32,24 +35,24 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"queue as long as a connect", "server b 10.0.0.2:80 maxconn 9; timeout connect 4s", []string{"queue_timeout 4\n"}},
 		{"accept ends one stage", "tcp-request connection accept if { src 10.0.0.0/8 }; http-request deny if { src 10.1.0.0/16 }", []string{"deny 10.1.0.0/16", "!permit 10.0.0.0/8", "!warning"}},
 		{"two stages refuse", "http-request deny unless { src 10.0.0.0/8 }; tcp-request connection reject if { src 10.1.0.0/16 }", []string{"deny 10.1.0.0/16\nacl web permit 10.0.0.0/8", "!warning"}},
-		{"two stages permit", "tcp-request connection reject unless { src 10.0.0.0/8 }; http-request deny unless { src 10.1.0.0/16 }", []string{"permit 10.0.0.0/8", "warning: http-request deny: a service has one"}},
-		{"exception of a refusal", "http-request allow if { path /open }; http-request deny", []string{"warning: http-request allow: "}},
-		{"addresses in a file", "tcp-request connection reject unless { src -f /etc/friends }", []string{"warning", "`client_acl`"}},
+		{"two stages permit", "tcp-request connection reject unless { src 10.0.0.0/8 }; http-request deny unless { src 10.1.0.0/16 }", []string{"permit 10.0.0.0/8", "danger: http-request deny: a service has one"}},
+		{"exception of a refusal", "http-request allow if { path /open }; http-request deny", []string{"danger: http-request allow: "}},
+		{"addresses in a file", "tcp-request connection reject unless { src -f /etc/friends }", []string{"danger", "`client_acl`"}},
 		{"rates", "tcp-request connection reject if { src_conn_rate gt 9 }", []string{"client_rate"}},
 		{"TLS 1.3 alone", "bind :443 ssl crt a.pem; global; ssl-default-bind-options no-tlsv12", []string{"ssl_option no_tlsv1.2"}},
-		{"IPv6 alone", "bind :::81 v6only", []string{"warning: v6only"}},
+		{"IPv6 alone", "bind :::81 v6only", []string{"danger: v6only"}},
 		{"both families", "bind :::80 v6only", []string{"listen :::80", "!warning"}},
-		{"families differ", "bind :443 ssl crt a.pem; bind :::443 ssl crt a.pem verify required ca-file b.pem", []string{"warning: bind :::443"}},
+		{"families differ", "bind :443 ssl crt a.pem; bind :::443 ssl crt a.pem verify required ca-file b.pem", []string{"danger: bind :::443"}},
 		{"check at a port", checked + "option httpchk; http-check connect port 8443 ssl", []string{"health https ", "health_port 8443", "!warning"}},
-		{"check at two ports", checked + "option tcp-check; tcp-check connect port 110; tcp-check connect port 143", []string{"health_port 110", "warning: tcp-check connect"}},
-		{"check with a header", checked + "option httpchk; http-check send uri /x hdr Authorization y", []string{"warning: http-check send"}},
-		{"check with an old header", checked + `option httpchk GET / HTTP/1.1\r\nHost:\ a\r\nAuthorization:\ y`, []string{"health_host a\n", "warning: option httpchk"}},
+		{"check at two ports", checked + "option tcp-check; tcp-check connect port 110; tcp-check connect port 143", []string{"health_port 110", "danger: tcp-check connect"}},
+		{"check with a header", checked + "option httpchk; http-check send uri /x hdr Authorization y", []string{"danger: http-check send"}},
+		{"check with an old header", checked + `option httpchk GET / HTTP/1.1\r\nHost:\ a\r\nAuthorization:\ y`, []string{"health_host a\n", "danger: option httpchk"}},
 		{"status and text", checked + "option httpchk GET /; http-check expect string ok; http-check expect status 200", []string{"health http / 200 body ok", "!warning"}},
-		{"two texts", checked + "option httpchk GET /; http-check expect string a; http-check expect string b", []string{"warning: http-check expect"}},
+		{"two texts", checked + "option httpchk GET /; http-check expect string a; http-check expect string b", []string{"danger: http-check expect"}},
 		{"two paces", checked + "server c 10.0.0.3:80 check fall 9", []string{"warning: inter, rise, fall"}},
 		{"client's address", "server b 10.0.0.2:80 source 0.0.0.0 usesrc clientip", []string{"transparent\n"}},
 		{"another address", "source 0.0.0.0 usesrc 10.9.9.9", []string{"!transparent\n", "warning: usesrc"}},
-		{"FastCGI", "server b 10.0.0.2:9000 proto fcgi", []string{"warning: proto"}},
+		{"FastCGI", "server b 10.0.0.2:9000 proto fcgi", []string{"danger: proto"}},
 		{"log elsewhere", "log 10.0.0.9:514 local0", []string{"warning: log 10.0.0.9:514"}},
 		{"log here", "log 127.0.0.1:514 local0", []string{"access_log syslog", "!warning"}},
 		{"the only backend", "frontend f; bind :81; use_backend web if { src 10.0.0.0/8 }", []string{"everybody gets these servers now"}},
@@ -81,7 +84,7 @@ func TestNoSilentLossOfKeepalived(t *testing.T) {
 		{"another machine", server + "TCP_CHECK {; connect_ip 10.0.0.9; }; }", []string{"warning: connect_ip"}},
 		{"word of another check", server + "TCP_CHECK {; path /; name a; status_code 200; }; }", []string{"health tcp\n", "warning: path"}},
 		{"defaults of keepalived", server + "HTTP_GET {; }; }", []string{"health http / 200-299\nhealth_interval 60\nhealth_timeout 5\nhealth_all_down refuse\n"}},
-		{"unchecked server", server + "HTTP_GET {; }; }; real_server 10.0.0.2 80 {; }", []string{"warning: server without a check"}},
+		{"unchecked server", server + "HTTP_GET {; }; }; real_server 10.0.0.2 80 {; }", []string{"danger: server without a check"}},
 		{"no persistence", "lb_algo rr; persistence_timeout 0; " + server + "}", []string{"roundrobin\n", "!tracking"}},
 		{"failover", "lb_algo fo; " + server + "}", []string{"warning: lb_algo fo"}},
 		{"maglev", "lb_algo mh; " + server + "}", []string{"hash machine", "!roundrobin"}},

@@ -17,10 +17,11 @@ const (
 	mistake  severity = iota // what the source says can not be read
 	missing                  // the new file does not have it
 	needless                 // nothing is lost without it
+	danger                   // traffic goes elsewhere, or what was refused gets in
 )
 
 func (s severity) String() string {
-	return [...]string{config.SeverityError, config.SeverityWarning, "note"}[s]
+	return [...]string{config.SeverityError, config.SeverityWarning, "note", "danger"}[s]
 }
 
 // Notes are what is to be said about lines of the source. What is the same for several lines is
@@ -30,6 +31,14 @@ type Notes struct {
 	byText   map[noteKey]*note
 	lines    map[config.Pos]bool // about which something has been said
 	mistakes int
+	dangers  []remark // for the comments in the new file
+}
+
+// remark is what is said about one line.
+type remark struct {
+	severity      severity
+	at            config.Pos
+	subject, text string
 }
 
 type noteKey struct {
@@ -68,6 +77,9 @@ func (n *Notes) add(s severity, at config.Pos, subject, text string) {
 	} else {
 		at = lineOf(at)
 	}
+	if s == danger {
+		n.dangers = append(n.dangers, remark{s, at, subject, text})
+	}
 	o := n.byText[key]
 	if o == nil {
 		o = &note{severity: s, text: text, seen: map[config.Pos]bool{}}
@@ -97,7 +109,7 @@ func (n *Notes) Complete() bool {
 	return !slices.ContainsFunc(n.all, func(o *note) bool { return o.severity != needless })
 }
 
-// WriteTo writes a line for each note, what matters most first.
+// WriteTo writes a line for each note. Dangers come last, where they stay on the screen.
 func (n *Notes) WriteTo(w io.Writer) (int64, error) {
 	all := slices.Clone(n.all)
 	for _, o := range all {

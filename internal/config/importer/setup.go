@@ -133,16 +133,16 @@ func (s *service) readRequests() {
 // whether it has.
 func (s *setup) serve(o *service, subject string, notes *Notes) bool {
 	if len(s.services) >= state.MaxServices {
-		notes.add(missing, o.at, subject, fmt.Sprintf("%d services are the most, and each address and port is one", state.MaxServices))
+		notes.add(danger, o.at, subject, fmt.Sprintf("%d services are the most, and each address and port is one", state.MaxServices))
 		return false
 	}
 	if at, taken := s.listens(o); taken && o.listen != "" {
-		notes.add(missing, o.at, subject, fmt.Sprintf("the service of line %d listens there already", at.Line))
+		notes.add(danger, o.at, subject, fmt.Sprintf("the service of line %d listens there already", at.Line))
 		return false
 	}
 	if len(o.servers) > state.MaxServers {
 		for _, v := range o.servers[state.MaxServers:] {
-			notes.add(missing, v.at, "server", fmt.Sprintf("a service has at most %d servers: the rest is left out", state.MaxServers))
+			notes.add(danger, v.at, "server", fmt.Sprintf("a service has at most %d servers: the rest is left out", state.MaxServers))
 		}
 		o.servers = o.servers[:state.MaxServers]
 	}
@@ -224,7 +224,7 @@ func (s *setup) withoutItself(notes *Notes) {
 		o.servers = slices.DeleteFunc(slices.Clone(o.servers), func(v server) bool { // the services of a group share theirs
 			itself := at(&v)
 			if itself != nil {
-				notes.add(missing, v.at, "server", fmt.Sprintf("line %d listens there, and pen does not connect to itself: let the service of that line listen where the clients come", itself.at.Line))
+				notes.add(danger, v.at, "server", fmt.Sprintf("line %d listens there, and pen does not connect to itself: let the service of that line listen where the clients come", itself.at.Line))
 			}
 			return itself != nil
 		})

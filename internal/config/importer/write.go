@@ -12,7 +12,7 @@ import (
 
 // writer puts a setup into a file of pen. What pen would refuse is a note, and is left out.
 type writer struct {
-	draft config.Draft
+	draft outline
 	notes *Notes
 
 	dir     string // of the file; empty: scripts stand in comments
@@ -46,7 +46,7 @@ func (w *writer) setup(s *setup) {
 				}
 				w.add(service.name, line{r.at, words})
 			} else {
-				notes.add(missing, r.at, "use_backend", "its servers are not in the new file, so its clients take another route")
+				notes.add(danger, r.at, "use_backend", "its servers are not in the new file, so its clients take another route")
 			}
 		}
 	}
@@ -64,10 +64,12 @@ func unique(taken map[string]bool, name string) string {
 }
 
 func (w *writer) add(service string, l line) {
-	if err := w.draft.Add(service, l.words...); err != nil {
+	if err := new(config.Draft).Add(service, l.words...); err != nil {
 		text, _, _ := strings.Cut(err.Error(), "\n")
-		w.notes.add(missing, l.at, "", fmt.Sprintf("%q is nothing that pen takes: %s", strings.Join(l.words, " "), text))
+		w.notes.add(danger, l.at, "", fmt.Sprintf("%q is nothing that pen takes: %s", strings.Join(l.words, " "), text))
+		return
 	}
+	w.draft = append(w.draft, entry{line: l, service: service})
 }
 
 func (w *writer) service(s *service, clustered bool) {
