@@ -11,31 +11,33 @@ import (
 	"pen/internal/config"
 )
 
-var update = flag.Bool("update", false, "write the generated parts of the manual page")
+var update = flag.Bool("update", false, "write the generated parts of the reference and the manual pages")
 
-// generated is a part of a text that comes from the table of words.
-type generated struct {
-	file, begin, end string
-	render           func() string
-}
+// generated is a part of a page that comes from the program's tables.
+type generated struct{ file, begin, end, text string }
 
-var parts = []generated{
-	{
-		"man/pen.1", ".\\\" options: begin (written by: go test ./docs -update)\n", ".\\\" options: end\n",
-		config.OptionsRoff,
-	},
-	{
-		"man/pen.conf.5", ".\\\" words: begin (written by: go test ./docs -update)\n", ".\\\" words: end\n",
-		config.WordsRoff,
-	},
-	{
-		"man/penctl.1", ".\\\" commands: begin (written by: go test ./docs -update)\n", ".\\\" commands: end\n",
-		config.CommandsRoff,
-	},
+func generatedParts(t *testing.T) []generated {
+	t.Helper()
+	const begin = ": begin (written by: go test ./docs -update)"
+	man := func(file, name, text string) generated {
+		return generated{"man/" + file, `.\" ` + name + begin + "\n", `.\" ` + name + ": end\n", text}
+	}
+	reference := func(name, text string) generated {
+		return generated{"reference.md", "<!-- " + name + begin + " -->\n", "<!-- " + name + ": end -->\n", "\n" + text + "\n"}
+	}
+	counters, metrics := metricTables(t)
+	return []generated{
+		man("pen.1", "options", config.OptionsRoff()),
+		man("pen.conf.5", "words", config.WordsRoff()),
+		man("penctl.1", "commands", config.CommandsRoff()),
+		reference("keywords", config.ReferenceMarkdown()),
+		reference("counters", counters),
+		reference("metrics", metrics),
+	}
 }
 
 func TestGeneratedPartsAreUpToDate(t *testing.T) {
-	for _, g := range parts {
+	for _, g := range generatedParts(t) {
 		t.Run(g.file, func(t *testing.T) {
 			text := read(t, g.file)
 			before, rest, ok := strings.Cut(text, g.begin)
@@ -43,12 +45,12 @@ func TestGeneratedPartsAreUpToDate(t *testing.T) {
 			if !ok || !closed {
 				t.Fatalf("%s does not have the lines %q and %q", g.file, g.begin, g.end)
 			}
-			want := strings.TrimRight(g.render(), "\n") + "\n"
+			want := g.text
 			if got == want {
 				return
 			}
 			if !*update {
-				t.Fatalf("the list of words in %s is not that of the program; run: go test ./docs -update\n%s", g.file, firstDifference(got, want))
+				t.Fatalf("%s is out of date; run: go test ./docs -update\n%s", g.file, firstDifference(got, want))
 			}
 			if err := os.WriteFile(g.file, []byte(before+g.begin+want+g.end+after), 0o644); err != nil {
 				t.Fatal(err)

@@ -22,13 +22,37 @@ func Help(word string) string {
 		return errorMark + text + "\n"
 	}
 	var b strings.Builder
-	for _, k := range rows {
+	for i, k := range rows {
+		if i > 0 {
+			b.WriteString("\n")
+		}
 		for _, usage := range k.usages() {
 			b.WriteString(usage + "\n")
 		}
 		fmt.Fprintf(&b, "  %s\n", k.Help)
-		for _, note := range k.notes() {
+		for _, note := range slices.Concat(k.details, k.scope()) {
 			fmt.Fprintf(&b, "  %s\n", note)
+		}
+		b.WriteString(k.textNotes())
+	}
+	return b.String()
+}
+
+// textNotes returns the keyword's notes for a terminal.
+func (k *Keyword) textNotes() string {
+	var b strings.Builder
+	for i, line := range k.noteLines() {
+		isItem := strings.HasPrefix(line, itemMark)
+		if i == 0 || !isItem {
+			b.WriteString("\n")
+		}
+		switch heading, isHeading := strings.CutPrefix(line, headingMark); {
+		case isHeading:
+			b.WriteString(heading + ":\n")
+		case isItem:
+			b.WriteString(wrap("  "+line, "    "))
+		default:
+			b.WriteString(wrap("  "+line, "  "))
 		}
 	}
 	return b.String()
@@ -71,16 +95,15 @@ func (k *Keyword) short() string {
 
 // Notes that many keywords share.
 const (
-	notePerService  = "about one service"
+	notePerService  = "applies to one service"
 	noteTellsValue  = "without a value, it prints the current one"
 	noteControlOnly = "only on the control port"
 )
 
 func (k *Keyword) optionNote() string { return "also as the option --" + dashed(k.Name) }
 
-// notes returns the lines that help prints below Help.
-func (k *Keyword) notes() []string {
-	notes := slices.Clone(k.details)
+// scope returns the lines that say where and when the keyword applies.
+func (k *Keyword) scope() (notes []string) {
 	switch k.Kind {
 	case KindUnavailable:
 		if k.NotOriginal {

@@ -101,7 +101,9 @@ type Keyword struct {
 	reject   func(s *Statement) *Reply                    // lenient parsing; nil: accepted
 	reason   string                                       // unavailable: what is missing
 	noEffect func(*Statement) string                      // why the statement has no effect; empty: it has one
-	details  []string                                     // extra lines for `help WORD`
+	details  []string                                     // the forms and arguments, for `help`; see also noteFiles
+
+	isCommand bool // listed in penctl(1) instead of pen.conf(5)
 }
 
 // Keywords are all words, by name.

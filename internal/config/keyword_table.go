@@ -22,6 +22,9 @@ func init() {
 			table = append(table, &rows[i])
 		}
 	}
+	for i := range queryKeywords {
+		queryKeywords[i].isCommand = true
+	}
 	slices.SortStableFunc(table, func(a, b *Keyword) int { return cmp.Compare(a.Name, b.Name) })
 	byName = make(map[string][]*Keyword, len(table))
 	for _, k := range table {

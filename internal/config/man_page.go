@@ -12,6 +12,7 @@ var sections = []struct {
 	title string
 	rows  []Keyword
 }{
+	{"Services and servers", serverKeywords},
 	{"Choosing a server", selectionKeywords},
 	{"Health checks", healthKeywords},
 	{"Connections", trafficKeywords},
@@ -22,10 +23,9 @@ var sections = []struct {
 	{"Certificates by ACME", acmeKeywords},
 	{"TLS to servers", serverTLSKeywords},
 	{"Direct server return", directKeywords},
-	{"HTTP", httpKeywords},
-	{"Header rules, cookies and fixed answers", ruleKeywords},
+	{"HTTP requests", httpKeywords},
+	{"Header rules, cookies and fixed responses", ruleKeywords},
 	{"Responses without a server", answerKeywords},
-	{"Services and servers", serverKeywords},
 	{"Access lists and all services", listKeywords},
 	{"The process", processKeywords},
 	{"Logs", logKeywords},
@@ -55,7 +55,7 @@ func WordsRoff() string {
 // CommandsRoff is the words that ask and act, for a manual page.
 func CommandsRoff() string {
 	var b strings.Builder
-	b.WriteString(".SS Asking and acting\nThese work only on the control port, unless an option is named.\n")
+	b.WriteString(".SS Queries and actions\nThese work only on the control port, unless an option is named.\n")
 	for _, k := range queryKeywords {
 		b.WriteString(k.roffEntry(noteControlOnly))
 	}
@@ -69,12 +69,32 @@ func (k *Keyword) roffEntry(omitted ...string) string {
 		usages = append(usages, roffUsage(usage, k.Name)+"\n")
 	}
 	entry := ".TP\n" + strings.Join(usages, ".TQ\n") + sentence(k.Help, nil)
-	for _, note := range k.notes() {
+	for _, note := range slices.Concat(k.details, k.scope()) {
 		if !slices.Contains(omitted, note) {
 			entry += sentence(note, k.literals())
 		}
 	}
-	return entry
+	return entry + k.roffNotes()
+}
+
+var codeSpan = regexp.MustCompile("`([^`]+)`")
+
+// roffNotes returns the keyword's notes, indented below its entry.
+func (k *Keyword) roffNotes() string {
+	var b strings.Builder
+	for _, line := range k.noteLines() {
+		request := ".PP\n"
+		if item, ok := strings.CutPrefix(line, itemMark); ok {
+			request, line = ".IP \\(bu 2\n", item
+		} else if heading, ok := strings.CutPrefix(line, headingMark); ok {
+			request, line = ".PP\n.I\n", heading
+		}
+		b.WriteString(request + wrapRoff(codeSpan.ReplaceAllString(roff(line), `\fB$1\fR`), " ", "") + "\n")
+	}
+	if b.Len() == 0 {
+		return ""
+	}
+	return ".RS\n" + b.String() + ".RE\n"
 }
 
 // OptionsRoff is the letters of the command line for a manual page.
@@ -117,13 +137,18 @@ func (k *Keyword) literals() []string {
 
 var lowerWord = regexp.MustCompile(`[a-z][a-z0-9_]*`)
 
-// sentence makes a line of roff of s. It begins with a capital unless the first word is to be typed
-// as it is: one of literals, or one with a digit or an underscore.
+// sentence makes a line of roff of s.
 func sentence(s string, literals []string) string {
+	return wrapRoff(roff(capitalized(s, literals))+".", " ", "") + "\n"
+}
+
+// capitalized begins s with a capital unless the first word is to be typed as it is: one of
+// literals, or one with a digit or an underscore.
+func capitalized(s string, literals []string) string {
 	if first := lowerWord.FindString(s); !slices.Contains(literals, first) && !strings.ContainsAny(first, "0123456789_") {
 		s = strings.ToUpper(s[:1]) + s[1:]
 	}
-	return wrapRoff(roff(s)+".", " ", "") + "\n"
+	return s
 }
 
 // wrapRoff breaks a line of more than 100 columns after the last of the characters in breaks that

@@ -12,7 +12,7 @@ var unsupportedKeywords = []Keyword{
 		Help:     "clients can never renegotiate; accepted without effect",
 		noEffect: func(*Statement) string { return "clients can not renegotiate at all" },
 	},
-	ignored("epoll", "ways to wait for events are no choice any more"),
+	ignored("epoll", "pen chooses how it waits for events"),
 	ignored("kqueue", "as epoll"),
 	ignored("poll", "as epoll"),
 	ignored("select", "as epoll"),
