@@ -88,7 +88,7 @@ func TestCommandsAreUnderstood(t *testing.T) {
 		for _, line := range lines {
 			words := strings.Fields(strings.TrimLeft(line, "$#> "))
 			for i, word := range words {
-				if word == ">" || word == "&&" || word == "#" || word == "|" {
+				if word == ">" || word == "<" || word == "&&" || word == "#" || word == "|" {
 					words = words[:i]
 					break
 				}
@@ -105,15 +105,8 @@ func TestCommandsAreUnderstood(t *testing.T) {
 					t.Errorf("%s: %s: %v", page, line, err)
 				}
 			case "penctl":
-				if len(words) < 3 || !strings.ContainsAny(words[1], ":/") {
-					continue // penctl ADDRESS WORD, penctl ... reload
-				}
-				command := strings.TrimPrefix(strings.Join(words[2:], " "), "cluster force ")
-				command = regexp.MustCompile(` wait \d+$`).ReplaceAllString(command, "") // which penctl does itself
-				if _, reply := config.ParseControl(command); reply != nil && strings.HasPrefix(reply.Text, "error") {
-					t.Errorf("%s: %s: %s", page, line, reply.Text)
-				} else if config.Lookup(words[2]) == nil {
-					t.Errorf("%s: %s: %s is no word", page, line, words[2])
+				if complaint := checkPenctl(strings.Join(words[1:], " ")); complaint != "" {
+					t.Errorf("%s: %s: %s", page, line, complaint)
 				}
 			}
 		}
@@ -121,6 +114,28 @@ func TestCommandsAreUnderstood(t *testing.T) {
 	if found["pen"] < 15 || found["penctl"] < 30 {
 		t.Errorf("got %v, want 15 command lines of pen and 30 of penctl at least", found)
 	}
+}
+
+var (
+	// aroundCommand matches penctl's options and address, and the words that wrap a command.
+	aroundCommand = regexp.MustCompile(`^(-[iot] \S+ )*(\S*[:/]\S* )?(cluster force )?|( wait \d+| -f)$`)
+	placeholder   = regexp.MustCompile(`\b[A-Z]+\b`)
+)
+
+// checkPenctl returns what is wrong with these arguments of penctl, if anything.
+func checkPenctl(args string) string {
+	command := aroundCommand.ReplaceAllString(args, "")
+	word, _, _ := strings.Cut(strings.TrimPrefix(command, "no "), " ")
+	if word == "top" || word == "bugreport" { // penctl's own
+		return ""
+	}
+	if config.Lookup(word) == nil {
+		return word + " is not a command"
+	}
+	if _, reply := config.ParseControl(command); reply != nil && strings.HasPrefix(reply.Text, "error") && !placeholder.MatchString(command) {
+		return reply.Text
+	}
+	return ""
 }
 
 // foreignWords are those of other programs, and of examples, that look like ours.
@@ -139,7 +154,7 @@ func TestWordsAndOptionsExist(t *testing.T) {
 	reported := reportedNames(t)
 	name, option := regexp.MustCompile(`^[a-z]+_[a-z_]+$`), regexp.MustCompile(`^-[A-Za-z]$`)
 	for _, page := range pages(t) {
-		reports := page == "monitoring.md" || page == "cluster.md" || page == "networks.md" || page == "connections.md"
+		reports := page == "troubleshooting.md" || page == "reference.md"
 		for _, m := range regexp.MustCompile("`([^`\n]+)`").FindAllStringSubmatch(read(t, page), -1) {
 			word, _, _ := strings.Cut(strings.TrimPrefix(m[1], "no "), " ")
 			switch {
@@ -165,7 +180,6 @@ func reportedNames(t *testing.T) func(name string) bool {
 	for _, text := range sourceStrings(t) {
 		spelled[tag.ReplaceAllString(text, "$1")] = true
 	}
-	spelled["bad_tokens"] = spelled["control_bad_tokens"] // the page has it as the end of a name
 	families := []string{"", "refused_", "pen_", "pen_cluster_", "pen_server_", "pen_service_", "access_log", "request_log"}
 	return func(name string) bool {
 		return slices.ContainsFunc(families, func(prefix string) bool {
@@ -177,7 +191,9 @@ func reportedNames(t *testing.T) func(name string) bool {
 
 // TestLinksLeadSomewhere follows the links to files and chapters.
 func TestLinksLeadSomewhere(t *testing.T) {
-	for _, file := range append(pages(t), "../CHANGELOG.md", "../CONTRIBUTING.md", "../bench/README.md", "../test/chaos/README.md", "../test/differential/README.md") {
+	anchors := map[string]map[string]bool{} // by page
+	for _, file := range projectFiles(t, ".md") {
+		file = "../" + file
 		for _, m := range regexp.MustCompile(`\]\(([^)]+)\)`).FindAllStringSubmatch(read(t, file), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
@@ -189,7 +205,12 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			}
 			if _, err := os.Stat(to); err != nil {
 				t.Errorf("%s: %v", file, err)
-			} else if chapter != "" && !chapters(read(t, to))[chapter] {
+				continue
+			}
+			if chapter != "" && anchors[to] == nil {
+				anchors[to] = chapters(read(t, to))
+			}
+			if chapter != "" && !anchors[to][chapter] {
 				t.Errorf("%s: there is no chapter #%s in %s", file, chapter, to)
 			}
 		}

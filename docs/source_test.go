@@ -14,14 +14,21 @@ import (
 
 // sourceStrings returns the string literals of the programs, for all platforms. A sum of
 // strings is there as one, too, with %v for each part that is no literal.
-func sourceStrings(t *testing.T) (all []string) {
+func sourceStrings(t *testing.T) []string {
 	t.Helper()
+	return sourceStringsExcept(t, "bench", "test", "importer") // which has the words of other programs
+}
+
+// sourceStringsExcept is sourceStrings for all directories but those with these names.
+func sourceStringsExcept(t *testing.T, dirs ...string) (all []string) {
+	t.Helper()
+	dirs = append(dirs, "testdata", "vendor")
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && path != ".." && (d.Name()[0] == '.' || slices.Contains([]string{"bench", "importer", "test", "testdata", "vendor"}, d.Name())):
-			return fs.SkipDir // the importer has the words of other programs
+		case d.IsDir() && path != ".." && (d.Name()[0] == '.' || slices.Contains(dirs, d.Name())):
+			return fs.SkipDir
 		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
 			return nil
 		}

@@ -139,7 +139,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "service {{ $labels.service }} refuses clients: {{ $labels.reason }}"
-          description: "penctl events names the last of them; docs/monitoring.md explains each reason."
+          description: "penctl events names the last of them; docs/reference.md#refusals explains each reason."
       # The second condition keeps single errors of an idle service quiet.
       - alert: PenRequestsFail
         expr: sum by (job, service) (rate(pen_http_responses_total{class=~"5xx|failed"}[5m])) / sum by (job, service) (rate(pen_http_responses_total[5m])) > 0.05 and sum by (job, service) (rate(pen_http_responses_total{class=~"5xx|failed"}[5m])) > 0.05

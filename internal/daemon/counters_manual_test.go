@@ -11,15 +11,18 @@ import (
 	"pen/state"
 )
 
-// TestManualHasEveryCounter: monitoring.md names each row, or its family ("control_...").
+// TestManualHasEveryCounter: reference.md names each row, or its family ("refused_tls_...").
 func TestManualHasEveryCounter(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/monitoring.md")
+	guide, err := os.ReadFile("../../docs/reference.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, table, _ := strings.Cut(string(guide), "\n## Counters\n")
 	table, _, _ = strings.Cut(table, "\n## ")
-	documented := regexp.MustCompile("`([a-z_]+)(\\.\\.\\.)?`").FindAllStringSubmatch(table, -1)
+	table = strings.Replace(table, "`refused_...`", "", 1) // each reason needs its own row
+	_, refusals, _ := strings.Cut(string(guide), "\n#### Refusals\n")
+	refusals, _, _ = strings.Cut(refusals, "\n#")
+	documented := regexp.MustCompile("`([a-z_]+)(\\.\\.\\.)?`").FindAllStringSubmatch(table+refusals, -1)
 	has := func(name string) bool {
 		for _, m := range documented {
 			if m[1] == name || m[2] != "" && strings.HasPrefix(name, m[1]) {
@@ -47,7 +50,7 @@ func TestManualHasEveryCounter(t *testing.T) {
 		}
 		for _, m := range regexp.MustCompile(`(?:\b\w+\.(?:Counter|Gauge)\(|\b\w+\(metrics\.Figure\{\s*Name: )"([a-z_]+)"(,?)`).FindAllStringSubmatch(string(text), -1) {
 			if rows++; m[2] != "" && !has(m[1]) {
-				t.Errorf("%s: monitoring.md does not have %s", file, m[1])
+				t.Errorf("%s: reference.md does not have %s", file, m[1])
 			}
 		}
 	}
@@ -65,7 +68,7 @@ func TestManualHasEveryCounter(t *testing.T) {
 	}
 	for reason := range p.Stats("").Refused {
 		if !has("refused_" + reason) {
-			t.Errorf("monitoring.md does not have refused_%s", reason)
+			t.Errorf("reference.md does not have refused_%s", reason)
 		}
 	}
 }

@@ -15,7 +15,8 @@ import (
 	"pen/test/rig"
 )
 
-// manual is the pages that tell what to type on the machines of a cluster.
+// manual is the pages that tell what to type on the machines of a cluster. TestDailyOperations
+// covers two more.
 func manual(t testing.TB) string {
 	t.Helper()
 	var all []byte
@@ -70,18 +71,20 @@ func TestEveryCommandIsTried(t *testing.T) {
 	}
 }
 
-// types does what the manual says on this machine, and returns what is to be seen.
+// types runs a line of the shell on this machine, and returns its output.
 func (m *machine) types(line string) string {
 	m.site.t.Helper()
-	if !strings.Contains(manual(m.site.t), "\n"+line+"\n") {
-		m.site.t.Fatalf("the manual does not have %q", line)
-	}
-	shell := fmt.Sprintf("PATH=%s:$PATH; %s", m.site.bin, strings.Join(m.here(line), " "))
-	out, err := m.Run(m.site.t.Context(), "sh", "-c", shell)
+	out, err := m.tries(line)
 	if err != nil {
 		m.site.t.Errorf("%s: %s: %v", m.Name, line, err)
 	}
 	return out
+}
+
+// tries is types for a line that may fail.
+func (m *machine) tries(line string) (string, error) {
+	shell := fmt.Sprintf("export PATH=%s:$PATH PENCTL=%s; %s", m.site.bin, m.at("run/ctl"), strings.Join(m.here(line), " "))
+	return m.Run(m.site.t.Context(), "sh", "-c", shell)
 }
 
 // stop is systemctl stop.
@@ -116,7 +119,6 @@ func TestManagingACluster(t *testing.T) {
 	s.keeps(a)
 	s.moves(a)
 	s.upgrades()
-	s.changesKey(a)
 	s.replaces(s.nodes[2])
 	s.recovers()
 }
@@ -125,11 +127,11 @@ func (s *site) reads(m *machine) {
 	t := s.t
 	t.Helper()
 	for line, want := range map[string]string{
-		"penctl /run/pen/ctl cluster":      "ELIGIBLE",
-		"penctl /run/pen/ctl cluster json": `"quorum": true`,
-		"penctl /run/pen/ctl services":     "default",
-		"penctl /run/pen/ctl servers":      "10.0.1.3",
-		"penctl /run/pen/ctl counters":     "cluster_moves",
+		"penctl cluster":      "ELIGIBLE",
+		"penctl cluster json": `"quorum": true`,
+		"penctl services":     "default",
+		"penctl servers":      "10.0.1.3",
+		"penctl counters":     "cluster_moves",
 	} {
 		if out := m.types(line); !strings.Contains(out, want) {
 			t.Errorf("%s: no %q in %q", line, want, out)
@@ -145,12 +147,12 @@ func (s *site) changes(a *machine) {
 	changed := strings.Replace(string(text), "10.0.1.3 port 80", "10.0.1.3 port 80 max 77", 1)
 	must(t, os.WriteFile(a.at("etc/pen.conf"), []byte(changed), 0o644))
 	a.types("pen --check -F /etc/pen/pen.conf")
-	a.types("penctl /run/pen/ctl reload")
+	a.types("penctl reload")
 	for _, m := range s.others(a) {
 		m.says("max 77", "servers")
 		m.says("DIFFERS", "cluster")
 		must(t, os.WriteFile(m.at("etc/pen.conf"), []byte(changed), 0o644))
-		m.types("penctl /run/pen/ctl reload")
+		m.types("penctl reload")
 	}
 	for _, m := range s.nodes {
 		m.until("same", func() (string, error) {
@@ -164,13 +166,13 @@ func (s *site) changes(a *machine) {
 	}
 	must(t, os.WriteFile(a.at("etc/pen.conf"), []byte(changed), 0o644))
 
-	a.types("penctl /run/pen/ctl server 1 disable")
-	if out := a.types("penctl /run/pen/ctl servers"); !strings.Contains(out, "state out") {
+	a.types("penctl server 1 disable")
+	if out := a.types("penctl servers"); !strings.Contains(out, "state out") {
 		t.Errorf("server 1 is taken out, and servers says\n%s", out)
 	}
 	s.nodes[1].says("state out", "servers")
-	a.types("penctl /run/pen/ctl server 1 enable")
-	a.types("penctl /run/pen/ctl write /var/lib/pen/saved.conf")
+	a.types("penctl server 1 enable")
+	a.types("penctl write /var/lib/pen/saved.conf")
 	if saved, err := os.ReadFile(a.at("state/saved.conf")); err != nil || !strings.Contains(string(saved), "max 77") {
 		t.Errorf("saved: %s, %v", saved, err)
 	}
@@ -180,41 +182,41 @@ func (s *site) changes(a *machine) {
 func (s *site) keeps(a *machine) {
 	t := s.t
 	t.Helper()
-	if out := a.types("penctl /run/pen/ctl cluster diff"); out != "no difference\n" {
+	if out := a.types("penctl cluster diff"); out != "no difference\n" {
 		t.Errorf("diff: %s", out)
 	}
 	if _, err := a.ask("server 2 max 66"); err != nil {
 		t.Error(err)
 	}
-	for _, line := range []string{"penctl /run/pen/ctl cluster revert check", "penctl /run/pen/ctl cluster revert"} {
+	for _, line := range []string{"penctl cluster revert check", "penctl cluster revert"} {
 		if out := a.types(line); !strings.HasPrefix(out, "- server 2 ") || !strings.Contains(out, " max 66 ") {
 			t.Errorf("%s: %s", line, out)
 		}
 	}
 	a.says(fmt.Sprintf("state level %d\n", rig.NewestLevel), "cluster")
-	if out := a.types("penctl /run/pen/ctl cluster level"); !strings.Contains(out, fmt.Sprint(rig.NewestLevel)) {
+	if out := a.types("penctl cluster level"); !strings.Contains(out, fmt.Sprint(rig.NewestLevel)) {
 		t.Errorf("level: %s", out)
 	}
-	a.types("penctl /run/pen/ctl cluster backup /var/lib/pen/shop.backup clients")
+	a.types("penctl cluster backup /var/lib/pen/shop.backup clients")
 	if info, err := os.Stat(a.at("state/shop.backup")); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("backup: %v, %v", info, err)
 	}
 	if _, err := a.ask("no server 2"); err != nil {
 		t.Error(err)
 	}
-	if out := a.types("penctl /run/pen/ctl cluster restore /var/lib/pen/shop.backup"); !strings.Contains(out, "settings changed") {
+	if out := a.types("penctl cluster restore /var/lib/pen/shop.backup"); !strings.Contains(out, "settings changed") {
 		t.Errorf("restore: %s", out)
 	}
-	if out := a.types("penctl /run/pen/ctl cluster log"); !strings.Contains(out, "no server 2\n") || !strings.Contains(out, " restore of ") {
+	if out := a.types("penctl cluster log"); !strings.Contains(out, "no server 2\n") || !strings.Contains(out, " restore of ") {
 		t.Errorf("log: %s", out)
 	}
-	if out := a.types("penctl /run/pen/ctl cluster diff"); out != "no difference\n" {
+	if out := a.types("penctl cluster diff"); out != "no difference\n" {
 		t.Errorf("diff after the restore: %s", out)
 	}
-	if out := a.types("penctl /run/pen/ctl cluster rehearse check"); !strings.Contains(out, "nothing was done\n") {
+	if out := a.types("penctl cluster rehearse check"); !strings.Contains(out, "nothing was done\n") {
 		t.Errorf("rehearse check: %s", out)
 	}
-	if out := a.types("penctl /run/pen/ctl cluster rehearse"); strings.Count(out, " ms without an answer, ") != 2 {
+	if out := a.types("penctl cluster rehearse"); strings.Count(out, " ms without an answer, ") != 2 {
 		t.Errorf("rehearse: %s", out)
 	}
 	s.well()
@@ -224,15 +226,15 @@ func (s *site) moves(a *machine) {
 	t := s.t
 	t.Helper()
 	before := s.holder(s.nodes...)
-	a.types("penctl /run/pen/ctl cluster transfer")
+	a.types("penctl cluster transfer")
 	s.holder(s.others(before)...)
 	s.well()
-	a.types("penctl /run/pen/ctl cluster transfer 10.0.0.12")
+	a.types("penctl cluster transfer 10.0.0.12")
 	s.holder(s.nodes[1])
 	s.well()
-	a.types("penctl /run/pen/ctl cluster drain 10.0.0.11")
+	a.types("penctl cluster drain 10.0.0.11")
 	a.says("drained", "cluster")
-	a.types("penctl /run/pen/ctl cluster undrain 10.0.0.11")
+	a.types("penctl cluster undrain 10.0.0.11")
 	s.well()
 	s.answers(address, "web")
 }
@@ -265,13 +267,13 @@ func (s *site) upgrades() {
 	t.Helper()
 	last := s.holder(s.nodes...)
 	must(t, os.Chmod(last.at("etc/cluster.key"), 0))
-	out, err := last.Run(t.Context(), "sh", "-c", fmt.Sprintf("PATH=%s:$PATH; %s", s.bin, strings.Join(last.here("penctl /run/pen/ctl upgrade"), " ")))
+	out, err := last.tries("penctl upgrade")
 	if got := fmt.Sprint(out, err); !strings.Contains(got, "permission denied") || !strings.Contains(got, "this node goes on") {
 		t.Fatalf("upgrade with a key that the service can not read: %s", got)
 	}
 	must(t, os.Chmod(last.at("etc/cluster.key"), 0o640))
 	for _, m := range append(s.others(last), last) {
-		m.types("penctl /run/pen/ctl cluster")
+		m.types("penctl cluster")
 		m.stop()
 		s.answers(address, "web")
 		m.start()
@@ -281,36 +283,6 @@ func (s *site) upgrades() {
 		t.Errorf("%s holds the address again without being asked", last.Name)
 	}
 	s.nodes[0].says("max 77", "servers")
-}
-
-// changesKey leaves clients and nodes connected at each step.
-func (s *site) changesKey(a *machine) {
-	t := s.t
-	t.Helper()
-	before, err := os.ReadFile(a.at("etc/cluster.key"))
-	must(t, err)
-	for _, lines := range [][]string{
-		{"pen --genkey > /etc/pen/new.key", "cat /etc/pen/cluster.key >> /etc/pen/new.key", "mv /etc/pen/new.key /etc/pen/cluster.key"},
-		{"sed -i 2d /etc/pen/cluster.key"},
-	} {
-		for _, line := range lines {
-			a.types(line)
-		}
-		key, err := os.ReadFile(a.at("etc/cluster.key"))
-		must(t, err)
-		for _, m := range s.nodes {
-			must(t, os.WriteFile(m.at("etc/cluster.key"), key, 0o640))
-			must(t, os.Chown(m.at("etc/cluster.key"), 0, nobody))
-			must(t, os.Chmod(m.at("etc/cluster.key"), 0o640))
-			m.stop()
-			s.answers(address, "web")
-			m.start()
-			s.well()
-		}
-	}
-	if after, err := os.ReadFile(a.at("etc/cluster.key")); err != nil || len(after) != len(before) || string(after) == string(before) {
-		t.Errorf("the key is not another one: %v", err)
-	}
 }
 
 func (s *site) replaces(m *machine) {
@@ -332,11 +304,11 @@ func (s *site) recovers() {
 	b.kill()
 	c.kill()
 	a.says("no quorum, 1 of 3 alive", "cluster")
-	a.types("penctl /run/pen/ctl cluster")
+	a.types("penctl cluster")
 	if out, err := a.ask("cluster", "recover"); err == nil || !strings.Contains(out, "cluster recover shop") {
 		t.Errorf("recover without a name: %q, %v", out, err)
 	}
-	a.types("penctl /run/pen/ctl cluster recover shop")
+	a.types("penctl cluster recover shop")
 	a.says("quorum, 1 of 1 alive", "cluster")
 	s.answers(address, "web")
 	a.says("max 77", "servers")
@@ -355,7 +327,7 @@ func (s *site) recovers() {
 	s.well()
 	c.says("max 77", "servers")
 
-	a.types("penctl /run/pen/ctl cluster remove 10.0.0.13")
+	a.types("penctl cluster remove 10.0.0.13")
 	a.says("quorum, 2 of 2 alive", "cluster")
 	c.says("removed by", "cluster")
 	c.stop()

@@ -44,13 +44,18 @@ func TestEveryRecipeHasATest(t *testing.T) {
 	}
 }
 
-// newRecipeSite builds a lab with a recipe on its three nodes, if the programs are installed.
-func newRecipeSite(t *testing.T, heading string, programs ...string) *site {
+func needPrograms(t *testing.T, programs ...string) {
 	t.Helper()
 	for _, program := range programs {
 		_, err := exec.LookPath(program)
 		rig.Need(t, err == nil, program)
 	}
+}
+
+// newRecipeSite builds a lab with a recipe on its three nodes, if the programs are installed.
+func newRecipeSite(t *testing.T, heading string, programs ...string) *site {
+	t.Helper()
+	needPrograms(t, programs...)
 	s := newSiteWith(t, 3, recipe(t, heading), readUnit(t, "pen.service"))
 	for _, m := range s.nodes { // Linux's default; --check warns of a listener within the lab's range
 		_, err := m.Run(t.Context(), "sh", "-c", "echo 32768 60999 >/proc/sys/net/ipv4/ip_local_port_range")
@@ -156,23 +161,65 @@ http {
 	s.clientGets(append(curl, "http://www.example.com/.well-known/acme-challenge/token"), "proof")
 }
 
-func TestRecipeForPatroni(t *testing.T) {
-	rig.Long(t)
+// postgresBin returns the directory of PostgreSQL's programs.
+func postgresBin(t *testing.T) string {
+	t.Helper()
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
 	rig.Need(t, len(found) > 0, "postgresql")
-	bin := found[len(found)-1]
-	s := newRecipeSite(t, "PostgreSQL with Patroni", "setpriv", bin+"/postgres", bin+"/psql")
+	return found[len(found)-1]
+}
+
+// startPostgres starts a primary on 10.0.1.1 and its replica on 10.0.1.2, with these lines in
+// pg_hba.conf. The user lb has the password "secret".
+func (s *site) startPostgres(bin, hba string) {
+	s.t.Helper()
 	asNobody := fmt.Sprintf("setpriv --reuid %[1]d --regid %[1]d --clear-groups ", nobody)
 	data := s.workDir("data")
-	s.shell(asNobody + bin + "/initdb --no-sync -U postgres -A trust data/1; echo 'host all,replication all 10.0.1.0/24 trust' >>data/1/pg_hba.conf; " +
-		"cp -a data/1 data/2; touch data/2/standby.signal")
-	for _, n := range []string{"1", "2"} { // the third machine is off
+	s.shell(asNobody + bin + "/initdb --no-sync -U postgres -A trust data/1")
+	s.shell(`echo "CREATE USER lb PASSWORD 'secret'" | ` + asNobody + bin + "/postgres --single -F -D data/1 postgres")
+	s.shell("echo 'host replication all 10.0.1.0/24 trust\n" + hba + "' >>data/1/pg_hba.conf; cp -a data/1 data/2; touch data/2/standby.signal")
+	for _, n := range []string{"1", "2"} {
 		postgres := s.startServer(append(strings.Fields(asNobody), bin+"/postgres", "-D", data+"/"+n, "-h", "10.0.1."+n, "-k", "", "-F",
 			"-c", "shared_buffers=1MB", "-c", "primary_conninfo=host=10.0.1.1 user=postgres")...)
-		t.Cleanup(func() { // so that it ends its children
+		s.t.Cleanup(func() { // so that it ends its children
 			postgres.Signal(syscall.SIGQUIT)
 			postgres.Wait(patience)
 		})
+	}
+}
+
+func TestRecipeForSurvivingSessions(t *testing.T) {
+	rig.Long(t)
+	bin := postgresBin(t)
+	s := newRecipeSite(t, "PostgreSQL sessions that survive a failure", "setpriv", bin+"/postgres", bin+"/psql")
+	s.unit = readUnit(t, "pen.service", "survive.conf")
+	s.startPostgres(bin, "host all postgres 10.0.1.10/32 trust\nhost postgres lb 10.0.1.0/24 scram-sha-256")
+	for _, m := range s.nodes {
+		s.shell(fmt.Sprintf("echo secret | install -m 0640 -g %d /dev/stdin %s", nobody, m.at("etc/postgres.password")))
+	}
+	s.startWithoutWarnings()
+
+	psql := []string{bin + "/psql", "-XAt", "-h", "10.0.0.10", "-U", "postgres", "-c", "SELECT host(inet_server_addr()), pg_backend_pid()"}
+	s.clientGets(psql, "10.0.1.1|")
+	session := rig.Start(t, s.Dir, "ip", slices.Concat([]string{"netns", "exec", s.ClientNamespace()}, psql,
+		[]string{"-c", `\! until [ -e failed ] || [ ! -d data ]; do sleep 0.1; done`}, psql[len(psql)-2:])...)
+	holder := s.holder(s.nodes...)
+	holder.says("1 of 1 connection", "cluster")
+	s.others(holder)[0].says("survive_records 1\n", "counters")
+	must(t, holder.PowerOff())
+	s.shell("touch failed")
+	status, ended := session.Wait(patience)
+	if rows := strings.Fields(session.Stdout()); !ended || status != 0 || len(rows) != 2 || rows[0] != rows[1] {
+		t.Errorf("got %q, %q, want the same session before and after the power cut", rows, session.Stderr())
+	}
+}
+
+func TestRecipeForPatroni(t *testing.T) {
+	rig.Long(t)
+	bin := postgresBin(t)
+	s := newRecipeSite(t, "PostgreSQL with Patroni", "setpriv", bin+"/postgres", bin+"/psql")
+	s.startPostgres(bin, "host all all 10.0.1.0/24 trust")
+	for _, n := range []string{"1", "2"} { // the third machine is off
 		s.startServer(self(t), "status", "10.0.1."+n+":8008", s.workDir("patroni"+n))
 	}
 	s.shell("touch patroni1/primary patroni2/replica")
@@ -271,7 +318,7 @@ queue_only
 	}
 	start("10.0.1.1")
 	second := start("10.0.1.2")
-	script := first(t, "(?ms)^### Notifications$.*?^```sh\n(.*?)^```$", docsPage(t, "monitoring.md"))
+	script := first(t, "(?ms)^## Notifications$.*?^```sh\n(.*?)^```$", docsPage(t, "monitoring.md"))
 	notify := filepath.Join(s.Dir, "notify")
 	must(t, rig.WriteProgram(notify, []byte(strings.Replace(script, "smtp://mail.example.com", "smtp://10.0.1.1", 1))))
 	s.rewrite("\ndefaults\n", "\nnotify_servers "+notify+"\ndefaults\n")

@@ -46,9 +46,7 @@ const patroniTime = 3 * time.Minute
 // that was confirmed is lost, and each new primary gets the next ones.
 func TestRecipeForThePatroniPrimary(t *testing.T) {
 	rig.Long(t)
-	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
-	rig.Need(t, len(found) > 0, "postgresql")
-	bin := found[len(found)-1]
+	bin := postgresBin(t)
 	s := newRecipeSite(t, "An address for the Patroni primary", "setpriv", "patroni", "etcd", "curl", bin+"/postgres", bin+"/psql")
 	s.startServer("etcd", "--data-dir", s.workDir("etcd"), "--listen-client-urls", "http://10.0.1.1:2379", "--advertise-client-urls", "http://10.0.1.1:2379")
 	s.rewrite("\ntrack ", "\ntiming vm\ntrack ") // the databases keep the machine busy

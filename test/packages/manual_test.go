@@ -22,14 +22,14 @@ type walk struct {
 	whole  time.Duration
 }
 
-// open takes the blocks of commands of a chapter of docs/install.md.
+// open takes the blocks of commands of a chapter of docs/getting-started.md.
 func open(t *testing.T, chapter string) *walk {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/install.md")
+	page, err := os.ReadFile("../../docs/getting-started.md")
 	must(t, err)
 	_, text, found := strings.Cut(string(page), "\n## "+chapter+"\n")
 	if !found {
-		t.Fatalf("docs/install.md has no chapter %q", chapter)
+		t.Fatalf("docs/getting-started.md has no chapter %q", chapter)
 	}
 	text, _, _ = strings.Cut(text, "\n## ")
 	w := &walk{t: t}
@@ -43,7 +43,7 @@ func open(t *testing.T, chapter string) *walk {
 func (w *walk) next(begin string) string {
 	w.t.Helper()
 	if len(w.blocks) == 0 || !strings.HasPrefix(w.blocks[0], begin) {
-		w.t.Fatalf("docs/install.md goes on with %q, not with %q", w.blocks, begin)
+		w.t.Fatalf("docs/getting-started.md goes on with %q, not with %q", w.blocks, begin)
 	}
 	block := w.blocks[0]
 	w.blocks = w.blocks[1:]
@@ -70,8 +70,8 @@ func (w *walk) types(m *machine, block string, want ...string) (out string) {
 	return out
 }
 
-// The first chapter of docs/install.md: three machines serve, one is killed, all are upgraded at
-// once. Nothing is typed that the page or pen does not tell. `go test -v -run TestManual` prints
+// The first chapter of docs/getting-started.md: three machines serve, one is killed, all are
+// upgraded. Nothing is typed that the page or pen does not tell. `go test -v -run TestManual` prints
 // the time of each step.
 func TestManual(t *testing.T) {
 	w := open(t, "Three machines in ten minutes")

@@ -12,13 +12,11 @@ import (
 // TestManualHasTheDefaults gives a new pen each default that the manual names: nothing changes.
 func TestManualHasTheDefaults(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/configuration.md")
+	page, err := os.ReadFile("../../docs/reference.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(page), "\n## Defaults\n")
-	table, _, _ = strings.Cut(table, "\n## ")
-	rows := regexp.MustCompile("`([a-z_]+)` \\| `?(\\w+)").FindAllStringSubmatch(table, -1)
+	rows := regexp.MustCompile("(?m)^### (\\w+)\n(?:\n|[^#\n].*\n)*?Default: `(\\w+)`").FindAllStringSubmatch(string(page), -1)
 	if len(rows) < 14 {
 		t.Fatalf("got %d defaults, want 14 at least", len(rows))
 	}

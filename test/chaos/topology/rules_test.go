@@ -41,7 +41,7 @@ func TestJudge(t *testing.T) {
 }
 
 func TestManualStatesTheExceptions(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/connections.md")
+	page, err := os.ReadFile("../../../docs/reference.md")
 	if err != nil {
 		t.Fatal(err)
 	}

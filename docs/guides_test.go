@@ -1,0 +1,73 @@
+package docs_test
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// TestGuidesAreShort counts as wc -w does. Limits and exceptions belong in internal/config/notes.
+func TestGuidesAreShort(t *testing.T) {
+	const limit = 28_000
+	words := 0
+	for _, page := range pages(t) {
+		if page != "reference.md" && page != "../SECURITY.md" {
+			words += len(strings.Fields(read(t, page)))
+		}
+	}
+	if words > limit {
+		t.Errorf("the README and the guides have %d words, want %d at most", words, limit)
+	}
+}
+
+func TestREADMELinksToEveryPage(t *testing.T) {
+	readme := read(t, "../README.md")
+	for _, page := range pages(t) {
+		if !strings.HasPrefix(page, "../") && !strings.Contains(readme, "(docs/"+page+")") {
+			t.Errorf("the README has no link to %s", page)
+		}
+	}
+}
+
+// Without drain_timeout, restarting the holder loses requests. It has no effect with announce.
+func TestClusterExamplesHaveDrainTimeout(t *testing.T) {
+	check := func(file, text string) {
+		has := func(keyword string) bool { return strings.Contains("\n"+text, "\n"+keyword+" ") }
+		if has("peers") && has("vip") && !has("announce") && !has("drain_timeout") {
+			t.Errorf("%s: this example lacks drain_timeout:\n%s", file, text)
+		}
+	}
+	for _, page := range pagesAndManuals(t) {
+		for _, b := range blocks(read(t, page)) {
+			check(page, b.text)
+		}
+	}
+	for _, file := range projectFiles(t, ".conf") {
+		check(file, read(t, "../"+file))
+	}
+}
+
+// TestMessagesNameExistingPages follows the pointers in messages, help texts, manual pages, units,
+// samples and alerts.
+func TestMessagesNameExistingPages(t *testing.T) {
+	texts := sourceStringsExcept(t, "bench", "test")
+	for _, ext := range []string{".1", ".5", ".conf", ".service", ".yaml", ".yml"} {
+		for _, file := range projectFiles(t, ext) {
+			texts = append(texts, read(t, "../"+file))
+		}
+	}
+	pointers := regexp.MustCompile(`\b([A-Za-z-]+\.md)\b(?:#([\w-]+))?`).FindAllStringSubmatch(strings.Join(texts, "\n"), -1)
+	for _, m := range pointers {
+		page, err := os.ReadFile(m[1])
+		if err != nil {
+			page, err = os.ReadFile("../" + m[1])
+		}
+		if err != nil || m[2] != "" && !chapters(string(page))[m[2]] {
+			t.Errorf("%s is named, and does not exist", m[0])
+		}
+	}
+	if len(pointers) < 8 {
+		t.Errorf("got %d pointers, want 8 at least", len(pointers))
+	}
+}
