@@ -56,6 +56,12 @@ func toJSON(words []string, reply string) any {
 	if json.Valid([]byte(reply)) && strings.HasPrefix(reply, "{") {
 		return json.RawMessage(strings.TrimSuffix(reply, "\n"))
 	}
+	if i := strings.Index(reply, replies.UnusedDefault); i >= 0 {
+		if o, ok := toJSON(words, reply[:i]).(object); ok {
+			o["warning"] = strings.TrimSpace(strings.TrimPrefix(reply[i:], "warning:"))
+			return o
+		}
+	}
 	if read := replyParsers[word]; read != nil {
 		if v, ok := read(reply); ok {
 			return v

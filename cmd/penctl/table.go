@@ -153,13 +153,13 @@ func serverTable(w io.Writer, reply object, now time.Time) bool {
 		return false
 	}
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	columns := []string{"SERVER", "NAME", "ADDRESS", "STATE", "CONN", "MAX", "WEIGHT", "PRIO", "FIRST BYTE", "SENT", "RECEIVED"}
+	columns := []string{"SERVICE", "SERVER", "NAME", "ADDRESS", "STATE", "CONN", "MAX", "WEIGHT", "PRIO", "FIRST BYTE", "SENT", "RECEIVED"}
 	columns = slices.DeleteFunc(columns, func(c string) bool { // drop unused columns
 		key := strings.ToLower(c)
 		if c == "FIRST BYTE" {
 			key = "first_byte_ms"
 		}
-		return slices.Contains([]string{"name", "max", "weight", "prio", "first_byte_ms"}, key) &&
+		return slices.Contains([]string{"service", "name", "max", "weight", "prio", "first_byte_ms"}, key) &&
 			!slices.ContainsFunc(servers, func(s object) bool { return s[key] != nil && s[key] != int64(0) })
 	})
 	fmt.Fprintln(t, strings.Join(columns, "\t"))

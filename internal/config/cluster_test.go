@@ -310,7 +310,7 @@ func TestAServiceAddedByCommandChoosesAsTheClusterDoes(t *testing.T) {
 	s, _ = ParseControl("service gone timeout 4")
 	if _, err := p.Ops(t.Context(), s); err == nil {
 		t.Error("a service that is not there was changed")
-	} else if refused, ok := asRefused(err); !ok || refused.Reply != "error: there is no service gone\n" {
+	} else if refused, ok := asRefused(err); !ok || refused.Reply != "error: unknown service \"gone\"; services: default\n" {
 		t.Errorf("got %v", err)
 	}
 }

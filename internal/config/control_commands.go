@@ -82,7 +82,7 @@ func queryKeyword(name, help string, args ...Arg) Keyword {
 
 func modeReply(s *Statement, v *state.View, _ *Local) string {
 	if v.Service(s.Service) == nil {
-		return errorMark + "there is no service " + s.Service + "\n"
+		return errorMark + UnknownService(v, s.Service).Error() + "\n"
 	}
 	set := settings(s, v)
 	modes := []string{

@@ -144,10 +144,13 @@ func serviceOps(s *Statement, e *environment) ([]state.Op, error) {
 	if !s.No {
 		return []state.Op{state.AddService{Service: name}}, nil
 	}
-	if e.servers(name) < 0 {
-		return s.absentOK(fmt.Errorf("no service %s", name))
+	switch {
+	case e.servers(name) >= 0:
+		return []state.Op{state.RemoveService{Service: name}}, nil
+	case s.context == InControl:
+		return nil, rejectedWith("", UnknownService(e.view, name))
 	}
-	return []state.Op{state.RemoveService{Service: name}}, nil
+	return nil, nil // a file may be read again
 }
 
 // absentOK handles the removal of something that does not exist. In a file, which may be reread, it

@@ -2,7 +2,6 @@ package config
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"path/filepath"
 	"time"
@@ -103,7 +102,7 @@ func (s *Statement) Ops(ctx context.Context, r Resolver, v *state.View, now time
 		setting:     settingsOf(v),
 	}
 	if s.Keyword.PerService && s.Keyword.Kind == KindReplicated && v.Service(s.Service) == nil {
-		return nil, notFoundError(fmt.Errorf("no service %s", s.Service))
+		return nil, rejectedWith("", UnknownService(v, s.Service))
 	}
 	return s.operations(e)
 }

@@ -3,7 +3,6 @@ package config
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -348,7 +347,7 @@ func (p *planDraft) step(e *environment, s *Statement) ([]state.Op, error) {
 	case s.Keyword.Kind != KindReplicated:
 		return nil, nil
 	case s.Keyword.PerService && s.context == InControl && !p.exists(s.Service):
-		return nil, notFoundError(fmt.Errorf("no service %s", s.Service))
+		return nil, rejectedWith("", UnknownService(p.view, s.Service))
 	}
 	ops, err := s.operations(e)
 	if err != nil || len(ops) == 0 {

@@ -26,13 +26,13 @@ func (h *Handler) client(ctx context.Context, r request) error {
 	address, _ := config.ClientAddress(r.arg(0))
 	services := h.State.View().Services
 	name := r.arg(1)
-	if strings.HasPrefix(r.Text, "service ") {
+	if r.namesService() {
 		name = r.Service
 	}
 	if name != "" {
 		s := h.State.View().Service(name)
 		if s == nil {
-			return replyError(r.w, fmt.Errorf("there is no service %s; the word services tells which there are", name))
+			return replyError(r.w, config.UnknownService(h.State.View(), name))
 		}
 		services = []*state.Service{s}
 	}

@@ -280,13 +280,21 @@ func (h *Handler) Handle(ctx context.Context, from control.Peer, line string, w 
 
 // execute carries a statement out and writes the reply.
 func (h *Handler) execute(ctx context.Context, r request) error {
-	word := r.word()
-	if err := h.refusal(r, word); err != nil {
+	if err := h.refusal(r, r.word()); err != nil {
 		return replyError(r.w, err)
 	}
+	if named := r.insteadOfDefault(h.State.View()); len(named) > 0 {
+		return h.executeAmong(ctx, r, named)
+	}
+	return h.executeIn(ctx, r)
+}
+
+// executeIn is execute once the request's service is settled.
+func (h *Handler) executeIn(ctx context.Context, r request) error {
+	word := r.word()
 	r.service = h.State.View().Service(r.Service)
 	if r.Keyword.PerService && r.Keyword.Kind == config.KindRead && r.service == nil {
-		return replyError(r.w, fmt.Errorf("there is no service %s; the word services tells which there are", r.Service))
+		return replyError(r.w, config.UnknownService(h.State.View(), r.Service))
 	}
 	if r.Keyword.Kind == config.KindReplicated || r.Keyword.Kind == config.KindLocal {
 		note, err := h.change(ctx, r)

@@ -79,7 +79,7 @@ func (h *Handler) writeConnections(r request, services []*state.Service, match f
 // connectionsOf returns the services that a command is about, and the server's slot if it names
 // one.
 func (h *Handler) connectionsOf(r request, asked config.Connections) (services []*state.Service, server int, err error) {
-	named := strings.HasPrefix(r.Text, "service ")
+	named := r.namesService()
 	services = h.State.View().Services
 	if named {
 		services = []*state.Service{r.service}
@@ -97,9 +97,9 @@ func (h *Handler) connectionsOf(r request, asked config.Connections) (services [
 	services = slices.DeleteFunc(slices.Clone(services), func(s *state.Service) bool { return at(s) < 0 })
 	switch {
 	case len(services) == 0 && named:
-		return nil, 0, fmt.Errorf("there is no server %s in service %s; the word servers tells which there are", asked.Which, r.Service)
+		return nil, 0, fmt.Errorf("there is no server %s in service %s; `servers` lists them", asked.Which, r.Service)
 	case len(services) == 0:
-		return nil, 0, fmt.Errorf("there is no server %s in any service; the word servers tells which there are", asked.Which)
+		return nil, 0, fmt.Errorf("there is no server %s in any service; `servers` lists them", asked.Which)
 	case len(services) > 1:
 		return nil, 0, fmt.Errorf("%d services have a server %s: say which, as in: service %s %s", len(services), asked.Which, services[0].Name, r.Text)
 	}

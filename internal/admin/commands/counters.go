@@ -16,9 +16,34 @@ import (
 // process's.
 func (h *Handler) counters(_ context.Context, q request) error {
 	line := func(f metrics.Figure) { fmt.Fprintf(q.w, "%s %v\n", f.Name, f.Value) }
-	h.serviceMetrics(q.service, line)
+	if named := q.insteadOfDefault(h.State.View()); len(named) > 0 {
+		h.totalMetrics(named, line)
+	} else {
+		h.serviceMetrics(q.service, line)
+	}
 	h.processFigures(line)
 	return nil
+}
+
+// totalMetrics reports the sums of the metrics of several services; of a time, the longest.
+func (h *Handler) totalMetrics(all []*state.Service, m metrics.Sink) {
+	var names []string
+	totals := map[string]uint64{}
+	for _, s := range all {
+		h.serviceMetrics(s, func(f metrics.Figure) {
+			n, _ := strconv.ParseUint(fmt.Sprint(f.Value), 10, 64) // they are integers of several types
+			total, seen := totals[f.Name]
+			if !seen {
+				names = append(names, f.Name)
+			}
+			if totals[f.Name] = total + n; f.Unit != 0 {
+				totals[f.Name] = max(total, n)
+			}
+		})
+	}
+	for _, name := range names {
+		m(metrics.Figure{Name: name, Value: totals[name]})
+	}
 }
 
 // requestMetrics reports the metrics of a service's HTTP requests.

@@ -37,7 +37,7 @@ func (h *Handler) server(ctx context.Context, r request) error {
 	}
 	i := r.Slot(r.service)
 	if s := r.service.Server(i); i < 0 || s == nil || *s == (state.Server{}) {
-		return replyError(r.w, fmt.Errorf("there is no server %s in service %s; the word servers tells which there are", r.arg(0), r.service.Name))
+		return replyError(r.w, fmt.Errorf("there is no server %s in service %s; `servers` lists them", r.arg(0), r.service.Name))
 	}
 	if h.forwardToHolder(ctx, r) {
 		return nil

@@ -1,0 +1,117 @@
+package commands
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pen/internal/admin/replies"
+	"pen/internal/config"
+	"pen/state"
+)
+
+// A command without `service NAME` is about the service default. Where that is unused, the operator
+// means another one: a query covers the named services, and a server is found by its name. Other
+// changes still go to default, since a script may be about to set it up, but get a warning.
+
+// namesService reports whether the request begins with `service NAME`.
+func (r request) namesService() bool { return strings.HasPrefix(r.Text, "service ") }
+
+// in returns the request as if it had named s. The text changes too, since it may be forwarded.
+func (r request) in(s *state.Service) request {
+	named := *r.Statement
+	named.Service, named.Text = s.Name, "service "+s.Name+" "+r.Text
+	r.Statement = &named
+	return r
+}
+
+// insteadOfDefault returns the named services if r would go to an unused default, and else none.
+func (r request) insteadOfDefault(v *state.View) []*state.Service {
+	d := v.Service(state.DefaultService)
+	if !r.Keyword.PerService || r.namesService() || d == nil || d.Listen.Text != "" || d.HasServers() || len(entriesOf(v, d)) > 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(v.Services), func(s *state.Service) bool { return s == d })
+}
+
+// entriesOf returns the services that have a route to s.
+func entriesOf(v *state.View, s *state.Service) (all []*state.Service) {
+	for _, entry := range v.Services {
+		for _, route := range entry.Routes {
+			if route.To == s.Name {
+				all = append(all, entry)
+				break
+			}
+		}
+	}
+	return all
+}
+
+// executeAmong carries out a request that would go to the unused default.
+func (h *Handler) executeAmong(ctx context.Context, r request, named []*state.Service) error {
+	switch name := r.name(); {
+	case name == "client", name == "connections", name == "counters": // they cover all by themselves
+		return h.executeIn(ctx, r)
+	case name == "server" && state.CheckServerName(r.arg(0)) == nil:
+		s, err := serviceOfServer(named, r)
+		if err != nil {
+			return replyError(r.w, err)
+		}
+		return h.executeIn(ctx, r.in(s))
+	case name == "servers", name == "recent":
+		return h.queryEach(ctx, r, named, "%[2]s service %[1]s\n")
+	case len(named) == 1 && (r.AsksValue() || r.Keyword.Kind == config.KindRead && name != "close" || name == "server" && r.IsServerQuery()):
+		return h.executeIn(ctx, r.in(named[0]))
+	case name == "mode", r.AsksValue():
+		return h.queryEach(ctx, r, named, "%s: %s\n")
+	}
+	reply, err := h.replyTo(ctx, r)
+	if h.State.View().Service(r.Service).Listen.Text == "" {
+		reply = strings.TrimPrefix(strings.TrimSuffix(reply, "\n")+"\n", "\n") +
+			replies.UnusedDefault + "; put `service NAME` before the command; services: " + config.ServiceNames(named) + "\n"
+	}
+	r.w.WriteString(reply)
+	return err
+}
+
+// serviceOfServer returns the only service that has the server which r names.
+func serviceOfServer(all []*state.Service, r request) (*state.Service, error) {
+	found := slices.DeleteFunc(slices.Clone(all), func(s *state.Service) bool { return s.FindServer(r.arg(0)) == state.None })
+	switch len(found) {
+	case 0:
+		return nil, fmt.Errorf("unknown server %q; `servers` lists them", r.arg(0))
+	case 1:
+		return found[0], nil
+	}
+	return nil, fmt.Errorf("server %q is in the services %s; name one: %s", r.arg(0), config.ServiceNames(found), r.in(found[0]).Text)
+}
+
+// queryEach answers a query for each service. format gets the service's name and a line of its reply.
+func (h *Handler) queryEach(ctx context.Context, r request, all []*state.Service, format string) error {
+	var note replies.Object
+	for _, s := range all {
+		reply, err := h.replyTo(ctx, r.in(s))
+		if err != nil {
+			return replyError(r.w, err)
+		}
+		reply, note = replies.CutNote(reply)
+		for line := range strings.Lines(reply) {
+			fmt.Fprintf(r.w, format, s.Name, strings.TrimSuffix(line, "\n"))
+		}
+	}
+	if text, ok := note["note"]; ok {
+		fmt.Fprintln(r.w, text)
+	}
+	return nil
+}
+
+// replyTo carries out a request and returns the reply instead of writing it.
+func (h *Handler) replyTo(ctx context.Context, r request) (string, error) {
+	var b strings.Builder
+	r.w = bufio.NewWriter(&b)
+	err := h.executeIn(ctx, r)
+	_ = r.w.Flush() // into memory
+	return b.String(), err
+}
