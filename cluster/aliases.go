@@ -19,10 +19,15 @@ type Refusal = transport.Refusal
 // RefusedError is the error of a connection that one of two nodes has refused.
 type RefusedError = transport.RefusedError
 
+// Reason says why a connection was refused.
+type Reason = transport.Reason
+
 // The reasons for a Refusal that callers treat specially.
 const (
 	WrongKey       = transport.WrongKey
 	BadPacket      = transport.BadPacket
+	OtherCluster   = transport.OtherCluster
+	OtherVersion   = transport.OtherVersion
 	OtherFormation = transport.OtherFormation
 	Itself         = transport.Itself
 	TooSlow        = transport.TooSlow

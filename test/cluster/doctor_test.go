@@ -119,7 +119,7 @@ func TestDoctorFindsWhatIsWrongWithFiles(t *testing.T) {
 		t.Fatal("pen does not end")
 	}
 	must(t, s.Start(s.Nodes[2]))
-	s.doctorFinds(t, "a key", `pen3: is refused: wrong key, which differs from that of pen1\n(.*\n)  mend: scp cluster.key root@10.0.0.13:cluster.key`)
+	s.doctorFinds(t, "a key", `pen3: is refused: wrong key, which differs from that of pen1\n(.*\n)  mend: on pen1: scp cluster.key root@10.0.0.13:cluster.key`)
 }
 
 func exists(name string) bool {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/config"
 	"pen/internal/node/holder"
 	"pen/vip"
 )
@@ -45,6 +46,7 @@ type clusterStatus struct {
 	onePasses bool   // `track_expect one`
 	keyFile   string // of `cluster_key`
 	unit      string // of systemd
+	peers     []config.Peer
 
 	Anycast *holder.AnycastStatus `json:"anycast,omitempty"` // on this node; nil: it has no such address
 	anycast bool                  // the cluster has such addresses
@@ -80,6 +82,7 @@ func (h *Handler) clusterStatus() *clusterStatus {
 		s.Address = h.vipStatus(&self)
 	}
 	s.onePasses, s.keyFile, s.unit = h.Local().Tracking.ExpectOne, h.Local().ClusterKey, h.Local().Instance.Unit()
+	s.peers = h.Local().Peers
 	s.self().Fallback = self.Role.Fallback
 	s.dropStaleHolders()
 	return s

@@ -3,13 +3,13 @@ package commands
 import (
 	"fmt"
 	"io"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"pen/cluster"
 	"pen/internal/admin/facts"
+	"pen/internal/config"
 )
 
 // A warning is a problem that only this node knows of, with its line below the table of `cluster`.
@@ -43,7 +43,10 @@ func (s *clusterStatus) warnings() (all []warning) {
 	}
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Heartbeat != 0 && s.self().Heartbeat != m.Heartbeat {
-			all = append(all, warningf("%s has another timing: %s instead of %s; the smallest counts", s.nameOf(m), m.Heartbeat, s.self().Heartbeat))
+			w := warningf("%s has another timing: %s instead of %s; the smallest counts", s.nameOf(m), m.Heartbeat, s.self().Heartbeat)
+			// If this node is the odd one, the others report it.
+			w.past = !s.reference(func(a, b *cluster.MemberStatus) bool { return a.Heartbeat == b.Heartbeat }).Self
+			all = append(all, w)
 		}
 	}
 	all = append(all, s.pairWarnings()...)
@@ -117,35 +120,16 @@ func (s *clusterStatus) refusalWarnings() (all []warning) {
 		switch r.Reason {
 		case cluster.Closed, cluster.Itself, cluster.TooMany, cluster.Busy, cluster.TooSlow:
 			continue
-		case cluster.WrongKey:
-			w.Problem = s.wrongKey(r.Peer)
-		case cluster.BadPacket: // a node with a wrong key encrypts its packets with that, too
+		case cluster.WrongKey: // keyProblems has the listed peers; nobody else should be sent the key
+			w.past = w.past || slices.ContainsFunc(s.peers, func(p config.Peer) bool { return p.Addr.Addr() == r.Peer })
+		case cluster.BadPacket: // a node with a wrong key or cluster name encrypts its packets with that, too
 			w.past = w.past || slices.ContainsFunc(s.Refused, func(o cluster.Refusal) bool {
-				return o.Peer == r.Peer && o.Reason == cluster.WrongKey && s.Now.Sub(o.Last) <= incidentTime
+				return o.Peer == r.Peer && (o.Reason == cluster.WrongKey || o.Reason == cluster.OtherCluster) && s.Now.Sub(o.Last) <= incidentTime
 			})
 		}
 		all = append(all, w)
 	}
 	return all
-}
-
-// keyCheck is the name under which `doctor` lists a wrong cluster key.
-const keyCheck = "key"
-
-// wrongKey is the problem of a peer that was refused for its cluster key.
-func (s *clusterStatus) wrongKey(peer netip.Addr) facts.Problem {
-	name := peer.String()
-	for i := range s.Members {
-		if m := &s.Members[i]; m.Addr.Addr() == peer {
-			name = s.nameOf(m)
-		}
-	}
-	return facts.Problem{
-		Kind: facts.ClusterWarning, Check: keyCheck, Node: name,
-		Text: fmt.Sprintf("node %s is refused: wrong key, which differs from that of %s", name, s.name(s.Self.String())),
-		Why:  "it cannot join the cluster or take the addresses",
-		Fix:  fmt.Sprintf("scp %s root@%s:%[1]s, then systemctl restart %[3]s there", s.keyFile, peer, s.unit),
-	}
 }
 
 // resolvedAfter is how long after its last occurrence a refusal may count as resolved. A refused

@@ -126,6 +126,7 @@ func (h *Handler) SetMember(node *cluster.Node, status func() SelfStatus, impair
 	h.takeAddresses = takeAddresses
 	h.kind, h.node, h.selfStatus = memberNode{h}, node, status
 	h.doctor.Cluster, h.doctor.SetImpaired = node, impair
+	h.doctor.KnowsSettings = func() bool { return status().Role.KnowsSettings() }
 	h.doctor.KernelPathErr = func() string { return status().Survival.Unavailable }
 }
 
@@ -186,7 +187,7 @@ var words = map[string]word{
 	"doctor":       {do: (*Handler).examine},
 	"events":       {do: (*Handler).events, settings: true},
 	"exit":         {do: (*Handler).exit},
-	"facts":        {do: (*Handler).allFacts, settings: true},
+	"facts":        {do: (*Handler).allFacts},
 	"idlers":       {do: (*Handler).idlers},
 	"include":      {do: (*Handler).include},
 	"recent":       {do: (*Handler).recent, settings: true},

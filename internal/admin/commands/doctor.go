@@ -12,8 +12,8 @@ import (
 // and the findings of the probes that are too costly to run unasked.
 func (h *Handler) examine(ctx context.Context, r request) error {
 	report := h.doctor.Examine(ctx)
-	n := h.factsWithAllProblems(ctx)
-	if report.Findings = withProblems(report.Findings, n.Problems); n.Cluster != nil {
+	n, s := h.factsWithAllProblems(ctx)
+	if report.Findings = s.withoutSymptoms(withProblems(report.Findings, n.Problems)); n.Cluster != nil {
 		report.Checks += 4 // file, key, voters and survivor, which the list has
 	}
 	if r.arg(0) != "" { // json

@@ -25,13 +25,14 @@ const holderTimeout = 500 * time.Millisecond
 // Facts returns this node's status. A standby shows the services as the holder reports them, since
 // that has the connections, if it answers in time.
 func (h *Handler) Facts(ctx context.Context) *facts.Node {
-	n := h.factsWithAllProblems(ctx)
-	n.Problems = shorten(n.Problems)
+	n, s := h.factsWithAllProblems(ctx)
+	n.Problems = shorten(s.withoutSymptoms(n.Problems))
 	return n
 }
 
-// factsWithAllProblems is Facts without a limit on the list of problems.
-func (h *Handler) factsWithAllProblems(ctx context.Context) *facts.Node {
+// factsWithAllProblems is Facts with the whole list of problems, including symptoms, which alert
+// rules count. The status is that of ownFacts.
+func (h *Handler) factsWithAllProblems(ctx context.Context) (*facts.Node, *clusterStatus) {
 	n, s := h.ownFacts()
 	ofNodes := h.nodeProblems(s)
 	if s != nil {
@@ -45,7 +46,7 @@ func (h *Handler) factsWithAllProblems(ctx context.Context) *facts.Node {
 		slices.SortStableFunc(ofNodes, func(a, b facts.Problem) int { return cmp.Compare(a.Node, b.Node) })
 	}
 	setProblems(n, s, ofNodes)
-	return n
+	return n, s
 }
 
 // emergencyTextOf120 is how a holder of 1.2.0 or earlier, which lacks the key, says EmergencyOnly.
@@ -125,6 +126,7 @@ func (s *clusterStatus) facts(l *config.Local) *facts.Cluster {
 			State: s.stateOf(m), Eligible: eligibleText(m), Version: m.Version, Draining: m.Draining, ConnectionsLeft: m.ConnectionsLeft,
 		})
 	}
+	slices.SortStableFunc(c.Members, func(a, b facts.Member) int { return cmp.Compare(a.Name, b.Name) })
 	if m := s.LastChange; m.To != "" {
 		c.Move = &facts.Move{From: s.formerName(m.From), To: s.formerName(m.To), At: m.At, Why: m.Reason}
 	}

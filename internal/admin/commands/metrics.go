@@ -30,7 +30,8 @@ func (h *Handler) CollectMetrics(ctx context.Context, set *metrics.Set) {
 		h.responseMetrics(set, s)
 	}
 	h.upkeepMetrics(set)
-	problemMetrics(set, h.factsWithAllProblems(ctx))
+	status, _ := h.factsWithAllProblems(ctx)
+	problemMetrics(set, status)
 	h.processFigures(set.Sink("pen_"))
 	h.kind.addClusterMetrics(set)
 }

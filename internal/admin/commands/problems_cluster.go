@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/admin/doctor"
 	"pen/internal/admin/facts"
 )
 
@@ -47,6 +48,9 @@ func (s *clusterStatus) problems(virtual bool) (all []facts.Problem) {
 	}
 	for i := range s.Members {
 		all = append(all, s.memberProblems(&s.Members[i], virtual)...)
+	}
+	if len(all) == 0 && !s.KnowsSettings {
+		all = append(all, facts.Problem{Kind: facts.ClusterWarning, Text: "this node does not know the cluster's settings yet", Fix: "penctl cluster shows what it waits for"})
 	}
 	return all
 }
@@ -109,8 +113,8 @@ func (s *clusterStatus) memberProblems(m *cluster.MemberStatus, virtual bool) (a
 			add(facts.NodeDown, "does not respond to "+s.nameOf(o), lessRedundancy, "repair the network between the two; penctl doctor tests it")
 		}
 	}
-	if s.fileDiffers(m) {
-		add(facts.FileDiffers, "has a configuration file that differs from that of "+s.name(s.Self.String()), "the next reload on either node changes the settings of all",
+	if right := s.reference(sameFile); m.Digest != 0 && right.Digest != 0 && !sameFile(m, right) {
+		add(facts.FileDiffers, "has a configuration file that differs from that of "+s.nameOf(right), "the next reload on either node changes the settings of all",
 			fmt.Sprintf("penctl cluster diff %s shows what differs; copy the right file to all nodes, then penctl reload on each", name))
 	}
 	if s.Quorum && m.Alive && m.UnreplicatedAge > maxReplicationLag {
@@ -119,6 +123,19 @@ func (s *clusterStatus) memberProblems(m *cluster.MemberStatus, virtual bool) (a
 	}
 	return all
 }
+
+// reference returns the member to compare the others with, see doctor.Reference.
+func (s *clusterStatus) reference(agree func(a, b *cluster.MemberStatus) bool) *cluster.MemberStatus {
+	var others []*cluster.MemberStatus
+	for i := range s.Members {
+		if m := &s.Members[i]; !m.Self && m.Alive {
+			others = append(others, m)
+		}
+	}
+	return doctor.Reference(s.self(), others, agree)
+}
+
+func sameFile(a, b *cluster.MemberStatus) bool { return a.Digest == b.Digest }
 
 // fileDiffers reports whether m's file is known to have other shared settings than this node's.
 func (s *clusterStatus) fileDiffers(m *cluster.MemberStatus) bool {
@@ -139,5 +156,5 @@ func (s *clusterStatus) ownProblems() (all []facts.Problem) {
 			all = append(all, w.Problem)
 		}
 	}
-	return all
+	return append(all, s.keyProblems()...)
 }

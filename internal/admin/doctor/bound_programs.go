@@ -21,9 +21,10 @@ import (
 // These checks are about other programs that serve on a virtual address. The kernel does not show
 // the socket options with which such a program avoids the pitfalls, so all findings are advice.
 
-// servesOthers reports whether the virtual addresses are there for another program.
+// servesOthers reports whether the virtual addresses are there for another program. Without the
+// settings, pen's own listeners would be taken for one.
 func (m *machine) servesOthers() bool {
-	if me, err := self.Of(m.local); len(m.local.VIPs) == 0 || err == nil && me.Witness {
+	if me, err := self.Of(m.local); m.lacksSettings || len(m.local.VIPs) == 0 || err == nil && me.Witness {
 		return false
 	}
 	return len(m.local.Tracking.Tracks) > 0 || !slices.ContainsFunc(m.view.Services, func(s *state.Service) bool { return s.Listen.Addr.Port() != 0 })

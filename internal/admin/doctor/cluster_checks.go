@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -225,21 +226,44 @@ func getsLost(probe, control func() error) (bool, error) {
 	return true, nil
 }
 
-// askOthers collects the reports of the other nodes, and compares their clocks and MTUs with this
-// node's.
+// askOthers collects the reports of the other nodes, and compares the clocks and MTUs of all.
 func (d *Doctor) askOthers(ctx context.Context) []Report {
 	others := d.others()
-	reports := make([]Report, len(others))
-	own := d.hello()
+	reports, readings := make([]Report, len(others)), make([]reading, len(others))
 	var all sync.WaitGroup
 	for i, m := range others {
-		all.Go(func() { reports[i] = d.askOther(ctx, m, own) })
+		all.Go(func() { reports[i] = d.askOther(ctx, m, &readings[i]) })
 	}
 	all.Wait()
-	return reports
+	readings = slices.DeleteFunc(readings, func(r reading) bool { return r.node == "" })
+	return append(reports, compareNodes(reading{node: d.nodeName(), mtu: d.hello().MTU}, readings))
 }
 
-func (d *Doctor) askOther(ctx context.Context, m *cluster.MemberStatus, own hello) (r Report) {
+// A reading is what should be alike on all nodes.
+type reading struct {
+	node          string
+	ahead, margin time.Duration // of its clock, against this node's
+	mtu           map[string]int
+}
+
+// compareNodes reports the nodes whose clock or MTU differs from that of the majority.
+func compareNodes(self reading, others []reading) (r Report) {
+	check := func(name string, differs func(right, other reading) []facts.Problem) {
+		right := Reference(self, others, func(a, b reading) bool { return differs(a, b) == nil })
+		for _, o := range append([]reading{self}, others...) {
+			r.add(o.node, name, differs(right, o), nil)
+		}
+		r.Checks += len(others)
+	}
+	check("clock", clockSkew)
+	// A node without a virtual address has no MTU, and would agree with every node.
+	others = slices.DeleteFunc(slices.Clone(others), func(o reading) bool { return len(o.mtu) == 0 })
+	check("mtu", mtuMismatch)
+	return r
+}
+
+// askOther returns the report of m, and fills in its reading if it answers.
+func (d *Doctor) askOther(ctx context.Context, m *cluster.MemberStatus, read *reading) (r Report) {
 	if !m.Alive {
 		r.Unknown = []string{label(m) + ": it does not respond"}
 		return r
@@ -247,16 +271,14 @@ func (d *Doctor) askOther(ctx context.Context, m *cluster.MemberStatus, own hell
 	var theirs hello
 	asked := time.Now()
 	b, err := d.Cluster.Query(ctx, m.ID.String(), askHello)
-	took := time.Since(asked)
+	margin := time.Since(asked) / 2
 	if err == nil {
 		err = json.Unmarshal(b, &theirs)
 	}
 	if err != nil {
 		return r // probePath reports this
 	}
-	r.Checks = 2
-	r.add(label(m), "clock", clockSkew(d.nodeName(), asked, took, theirs.Time), nil)
-	r.add(label(m), "mtu", mtuMismatch(d.nodeName(), own.MTU, theirs.MTU), nil)
+	*read = reading{label(m), theirs.Time.Sub(asked.Round(0).Add(margin)), margin, theirs.MTU}
 	b, err = d.Cluster.Query(ctx, m.ID.String(), askExamine)
 	var report Report
 	if err == nil {
@@ -266,39 +288,37 @@ func (d *Doctor) askOther(ctx context.Context, m *cluster.MemberStatus, own hell
 		r.Unknown = append(r.Unknown, fmt.Sprintf("%s: %v", label(m), err))
 		return r
 	}
-	r.Nodes, r.Checks = report.Nodes, r.Checks+report.Checks
-	r.Findings, r.Unknown = append(r.Findings, report.Findings...), append(r.Unknown, report.Unknown...)
-	return r
+	return report
 }
 
 // clockTolerance is the clock skew that does not hinder comparing two logs.
 const clockTolerance = time.Second
 
-// clockSkew reports clock skew between this node and another.
-func clockSkew(self string, asked time.Time, took time.Duration, theirs time.Time) []facts.Problem {
-	ahead, word := theirs.Sub(asked.Round(0).Add(took/2)), "ahead of"
+// clockSkew reports clock skew between two nodes.
+func clockSkew(right, other reading) []facts.Problem {
+	ahead, word := other.ahead-right.ahead, "ahead of"
 	if ahead < 0 {
 		ahead, word = -ahead, "behind"
 	}
-	if ahead <= clockTolerance+took/2 {
+	if ahead <= clockTolerance+right.margin+other.margin {
 		return nil
 	}
 	return []facts.Problem{{
-		Text: fmt.Sprintf("its clock is %v %s that of %s", ahead.Round(time.Second), word, self),
+		Text: fmt.Sprintf("its clock is %v %s that of %s", ahead.Round(time.Second), word, right.node),
 		Why:  "the logs of the nodes cannot be compared, and certificates may appear expired or not yet valid",
 		Fix:  "timedatectl set-ntp true, on both; timedatectl shows which of them is wrong",
 	}}
 }
 
-func mtuMismatch(self string, own, theirs map[string]int) (all []facts.Problem) {
-	for addr, mtu := range theirs {
-		if own[addr] == 0 || own[addr] == mtu {
+func mtuMismatch(right, other reading) (all []facts.Problem) {
+	for addr, mtu := range other.mtu {
+		if right.mtu[addr] == 0 || right.mtu[addr] == mtu {
 			continue
 		}
 		all = append(all, facts.Problem{
-			Text: fmt.Sprintf("the interface of %s has MTU %d, and on %s %d", addr, mtu, self, own[addr]),
+			Text: fmt.Sprintf("the interface of %s has MTU %d, and on %s %d", addr, mtu, right.node, right.mtu[addr]),
 			Why:  "connections that work through one node may hang through the other",
-			Fix:  fmt.Sprintf("ip link set dev INTERFACE mtu %d where that is greater, and in the network configuration", min(mtu, own[addr])),
+			Fix:  fmt.Sprintf("ip link set dev INTERFACE mtu %d where that is greater, and in the network configuration", min(mtu, right.mtu[addr])),
 		})
 	}
 	return all

@@ -43,6 +43,8 @@ type Config struct {
 	AnnounceErrors func() []error
 	// KernelPathErr says why the kernel path of `survive` does not work, or "". It may be nil.
 	KernelPathErr func() string
+	// KnowsSettings reports whether View has the cluster's settings. Nil means that it has.
+	KnowsSettings func() bool
 
 	// SetImpaired is told by Watch why this node should leave the virtual addresses to another, or
 	// "" when the reason is gone. It may be nil.

@@ -94,7 +94,6 @@ FWM  00000001 rr`
 
 // What the answer took is no difference of clocks.
 func TestClocks(t *testing.T) {
-	now := time.Now()
 	for _, c := range []struct {
 		took, ahead time.Duration
 		want        string
@@ -104,9 +103,20 @@ func TestClocks(t *testing.T) {
 		{0, time.Minute, "its clock is 1m0s ahead of that of pen1"},
 		{0, -time.Minute, "its clock is 1m0s behind that of pen1"},
 	} {
-		got := clockSkew("pen1", now, c.took, now.Round(0).Add(c.took/2+c.ahead))
+		got := clockSkew(reading{node: "pen1"}, reading{ahead: c.ahead, margin: c.took / 2})
 		if got := strings.Split(what(got), " > ")[0]; got != c.want {
 			t.Errorf("%v ahead after %v: got %q, want %q", c.ahead, c.took, got, c.want)
+		}
+	}
+}
+
+func TestTheOddNodeIsReportedWhicheverIsAsked(t *testing.T) {
+	usual := map[string]int{"10.0.0.10": 1500}
+	all := []reading{{"pen1", time.Minute, 0, map[string]int{"10.0.0.10": 9000}}, {"pen2", 0, 0, usual}, {"pen3", 0, 0, usual}}
+	for i, asked := range all {
+		got := compareNodes(asked, []reading{all[(i+1)%3], all[(i+2)%3]}).Findings
+		if len(got) != 2 || got[0].Node != "pen1" || got[1].Node != "pen1" {
+			t.Errorf("%s reports %v, want the clock and the MTU of pen1", asked.node, got)
 		}
 	}
 }

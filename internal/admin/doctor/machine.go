@@ -24,6 +24,7 @@ type machine struct {
 	passwordErrors func() []error // see Config.PasswordErrors
 	announceErrors func() []error // see Config.AnnounceErrors
 	kernelPathErr  string         // see Config.KernelPathErr
+	lacksSettings  bool           // see Config.KnowsSettings
 }
 
 func newMachine(l *config.Local, v *state.View) *machine {

@@ -67,6 +67,7 @@ func (d *Doctor) runCheck(c check) ([]facts.Problem, error) {
 	if d.KernelPathErr != nil {
 		m.kernelPathErr = d.KernelPathErr()
 	}
+	m.lacksSettings = d.KnowsSettings != nil && !d.KnowsSettings()
 	found, err := c.run(m)
 	for i := range found {
 		found[i].Kind, found[i].Check = facts.CheckKind(c.name), c.name
