@@ -52,6 +52,9 @@ func (t *Transfers) applyPolicy(ctx context.Context, c *raftCore) (again bool) {
 	if to == "" {
 		return true
 	}
+	if elected := t.leaders.record.load().own.Reason; why == RoleWitness && elected != "" && elected != election.ChangeStart {
+		why += "; previous holder: " + elected // a witness only passes the address on
+	}
 	plan := transferPlan{to: to, why: why}
 	if !serves {
 		plan.needless = func() bool { return t.hasRecovered(c, s.Own, to) }

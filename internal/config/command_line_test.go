@@ -142,6 +142,7 @@ func TestRepliesOfCommandsGoToStandardOutput(t *testing.T) {
 	equal(t, "replies", p.Replies, "5\nno hash no roundrobin no stubborn weight no prio\n"+
 		"do_cmd: ignoring command starting with 'foo'\ndo_cmd: ignoring command starting with 'block'\n60\n")
 	equal(t, "notices", line.Notices, []string{"servers is only for the control port"})
+	equal(t, "replies of a file with newer keywords", plan(t, read(t, "drain_timeout 30\nlisten 80\n")).Replies, "")
 }
 
 func TestWrongUsage(t *testing.T) {

@@ -204,11 +204,15 @@ func (s *Statement) recordStartLine(lines map[string]string, home string) {
 }
 
 // reply collects the replies. They are computed from the final state, so a setting that is given
-// twice reports its last value twice.
+// twice reports its last value twice. A file gives none unless the original could read it: only
+// scripts written for that expect these values without names.
 func (p *Plan) reply(statements []Statement) {
 	var b strings.Builder
+	original := !slices.ContainsFunc(statements, func(s Statement) bool {
+		return s.context == InFile && (s.Keyword.NotOriginal || s.Service != state.DefaultService)
+	})
 	for i := range statements {
-		if s := &statements[i]; !s.quiet && s.context != InControl {
+		if s := &statements[i]; !s.quiet && (s.context == InArgs || s.context == InFile && original) {
 			b.WriteString(s.Reply(p.View, &p.Local))
 		}
 	}

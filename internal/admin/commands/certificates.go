@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"pen/internal/admin/facts"
@@ -80,7 +81,7 @@ func certificateProblems(s *facts.Service, now time.Time) (all []facts.Problem) 
 	for _, c := range s.Certificates {
 		p := facts.Problem{
 			Kind: facts.ACMEFails, Service: s.Name, Why: "clients refuse a name without a valid certificate",
-			Fix: fmt.Sprintf("check that the CA reaches %s on port 80 or 443, then penctl certificates renew %[1]s", c.Name),
+			Fix: acmeFix(&c) + ", then penctl certificates renew " + c.Name,
 		}
 		left := facts.Span(int64(c.Expires.Sub(now).Abs().Seconds()))
 		switch {
@@ -99,4 +100,18 @@ func certificateProblems(s *facts.Service, now time.Time) (all []facts.Problem) 
 		all = append(all, p)
 	}
 	return all
+}
+
+// acmeFix says what to check after a failed order. Only the text of the error is replicated: the
+// step, then the CA's verdict or the failed request.
+func acmeFix(c *facts.Certificate) string {
+	switch {
+	case strings.HasPrefix(c.Error, "challenge ") && !strings.Contains(c.Error, "performing request"):
+		return fmt.Sprintf("check that the CA reaches %s on port 80 or 443", c.Name)
+	case strings.HasPrefix(c.Error, "acme_ca_file"), strings.Contains(c.Error, "x509: "):
+		return "check that all nodes trust the CA's own certificate (acme_ca_file)"
+	case c.Error == "", strings.Contains(c.Error, "performing request"):
+		return "check that all nodes can connect to the CA (acme_ca)"
+	}
+	return "correct what the error names, or wait if the CA is unavailable"
 }

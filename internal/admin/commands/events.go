@@ -97,6 +97,9 @@ func (h *Handler) settingEvents() (all []facts.Event) {
 // shortChange says what a change was in one line.
 func (h *Handler) shortChange(c *state.Change) string {
 	text := h.changedText(c, maxEventOps)
+	if what, _ := cutRestore(c.By); what != "" {
+		text = what + "; " + text
+	}
 	if len(text) > maxEventText {
 		text = textfmt.Truncate(strings.ToValidUTF8(text, ""), maxEventText) + " ..."
 	}

@@ -140,6 +140,7 @@ func (l *serverLines) condition(i int) string {
 
 // shortBy shortens the author of a change to one word: root@10.0.0.11, 10.0.0.7.
 func shortBy(by string) string {
+	_, by = cutRestore(by)
 	who, node, _ := strings.Cut(strings.TrimPrefix(by, "control "), " at ")
 	if f := strings.Fields(who); len(f) > 2 && f[0] == "unix" && f[1] == "uid" {
 		who = "uid" + f[2]
@@ -156,6 +157,15 @@ func shortBy(by string) string {
 		who += "@" + node
 	}
 	return oneWord(who)
+}
+
+// cutRestore splits the author of a restore, "restore of FILE, control ...", into what was restored
+// and who asked for it. For any other change, what is empty.
+func cutRestore(by string) (what, who string) {
+	if i := strings.LastIndex(by, ", "); i >= 0 && strings.HasPrefix(by, "restore of ") {
+		return by[:i], by[i+len(", "):]
+	}
+	return "", by
 }
 
 // oneWord replaces blanks with underscores, so that text can be the value of a key-value pair.

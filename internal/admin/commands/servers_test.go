@@ -63,7 +63,7 @@ func TestWhoHasTakenAServerOut(t *testing.T) {
 		"control unix uid 4294967 pid 4711 at 10.0.0.11": "uid4294967@10.0.0.11",
 		"control 127.0.0.1:4711":                         "127.0.0.1",
 		"control [::1]:4711 at 10.0.0.11":                "::1@10.0.0.11",
-		"restore of /b: 2 clients":                       "restore_of_/b:_2_clients",
+		"restore of /b: 2 clients, control 10.0.0.7:1":   "10.0.0.7",
 	} {
 		if got := shortBy(by); got != want {
 			t.Errorf("%s: got %s, want %s", by, got, want)
