@@ -105,6 +105,32 @@ func TestIgnoredChecksAreNoOutage(t *testing.T) {
 	listedEverywhere(t, d, web, facts.NoServer, facts.Critical, "not served: none of 2 servers is available")
 }
 
+func TestTheStatusFollowsWhatClientsGet(t *testing.T) {
+	t.Parallel()
+	d, web := withServers(t, "http\n", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
+	visit := func() {
+		for range 10 {
+			d.get()
+		}
+	}
+	d.ask("respond 503")
+	visit()
+	listedEverywhere(t, d, web, facts.FixedResponse, facts.Critical, "not served: respond answers with 503")
+	d.ask("no respond")
+	contains(t, "facts", d.ask("facts"), `"text":"served"`)
+	visit()
+	listedEverywhere(t, d, web, facts.RequestsFail, facts.Critical, "not served: 100 % of the latest requests failed")
+}
+
+func TestRefusingNearlyAllClientsIsAWarning(t *testing.T) {
+	t.Parallel()
+	d, web := withServers(t, "acl 1 permit 192.0.2.1\nclient_acl 1\n", func(http.ResponseWriter, *http.Request) {})
+	for range 10 {
+		_, _ = rig.Fetch("127.0.0.2:0", d.block.Listen())
+	}
+	listedEverywhere(t, d, web, facts.ClientsRefused, facts.Warning, "100 % of the latest clients were refused")
+}
+
 func TestASlowServerIsAProblemWithAHistory(t *testing.T) {
 	t.Parallel()
 	const slow = time.Second

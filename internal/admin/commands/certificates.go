@@ -1,9 +1,11 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -99,7 +101,40 @@ func certificateProblems(s *facts.Service, now time.Time) (all []facts.Problem) 
 		}
 		all = append(all, p)
 	}
+	if c := s.FileCertificate; c != nil && c.State == facts.CertificateExpired {
+		all = append(all, facts.Problem{
+			Kind: facts.CheckKind("certificates"), Service: s.Name, Severe: len(s.Certificates) == 0, // beside acme it is a stand-in
+			Text: fmt.Sprintf("the certificate of %s expired %s ago", c.Name, facts.Span(int64(now.Sub(c.Expires).Seconds()))),
+			Why:  "clients refuse a name without a valid certificate", Fix: "replace its file on all nodes",
+		})
+	}
 	return all
+}
+
+// uncertifiedNames returns the names whose certificate is missing or expired.
+func uncertifiedNames(s *facts.Service) (names []string) {
+	for _, c := range s.Certificates {
+		if c.State == facts.CertificateExpired || c.State == facts.CertificateMissing && !c.Fallback {
+			names = append(names, c.Name)
+		}
+	}
+	if c := s.FileCertificate; c != nil && c.State == facts.CertificateExpired {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
+// fileCertificate returns facts.Service.FileCertificate.
+func (h *Handler) fileCertificate(s *facts.Service) *facts.Certificate {
+	leaf := h.Proxy.FirstToExpire(s.Name)
+	if leaf == nil || slices.ContainsFunc(s.Certificates, func(c facts.Certificate) bool { return c.Expires.Equal(leaf.NotAfter) }) {
+		return nil
+	}
+	c := &facts.Certificate{Name: cmp.Or(cmp.Or(leaf.DNSNames...), leaf.Subject.CommonName, s.Name), State: facts.CertificateValid, Expires: leaf.NotAfter}
+	if time.Now().After(c.Expires) {
+		c.State = facts.CertificateExpired
+	}
+	return c
 }
 
 // acmeFix says what to check after a failed order. Only the text of the error is replicated: the

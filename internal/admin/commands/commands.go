@@ -99,6 +99,7 @@ type Handler struct {
 	transitions     serverEvents
 	history         history.Recorder
 	requestWindow   history.Window
+	outcomeWindow   history.Window
 	changeCursor    changeLogCursor
 	forbidden       atomic.Uint64
 	refusalLog      control.LogLimiter

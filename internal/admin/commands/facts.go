@@ -66,8 +66,11 @@ func (h *Handler) useHolderFigures(ctx context.Context, n *facts.Node, s *cluste
 		return
 	}
 	for i := range holder.Services {
-		if f := &holder.Services[i]; f.Text == emergencyTextOf120 {
-			f.EmergencyOnly = true
+		f, v := &holder.Services[i], h.State.View()
+		if service := v.Service(f.Name); f.Scheme == "" && service != nil { // from 1.2.0 or earlier
+			f.EmergencyOnly = f.EmergencyOnly || f.Text == emergencyTextOf120
+			addSettingFacts(f, v, service)
+			f.Text = servedText(f)
 		}
 	}
 	n.Services, n.FiguresOf = holder.Services, s.name(s.Holder)
@@ -142,6 +145,7 @@ func (h *Handler) serviceFacts(s *state.Service) facts.Service {
 	}
 	f.Survival = h.serviceSurvival(s)
 	f.Certificates = h.certificateFacts(h.State.View(), s)
+	f.FileCertificate = h.fileCertificate(&f)
 	for why, n := range figures.Refused {
 		if n > 0 {
 			f.Refused[why] = n
@@ -163,6 +167,8 @@ func (h *Handler) serviceFacts(s *state.Service) facts.Service {
 		}
 	}
 	h.addRequestFacts(&f, s)
+	h.addOutcomeFacts(&f, s, &figures)
+	addSettingFacts(&f, h.State.View(), s)
 	markSlow(f.Servers, func(server int) bool {
 		return h.history.Idle(history.Key{Service: s.Name, Server: server}) > staleAfter
 	})

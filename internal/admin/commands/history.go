@@ -34,9 +34,11 @@ func (h *Handler) History(ctx context.Context) history.History {
 // recordHistory samples the counters of the data plane until ctx ends.
 func (h *Handler) recordHistory(ctx context.Context) {
 	h.requestWindow.Record(time.Now(), nil)
+	h.outcomeWindow.Record(time.Now(), nil)
 	for step := 1; wait.Sleep(ctx, ticks.Until(history.Step)); step++ {
 		self := h.selfStatus()
 		h.requestWindow.Record(time.Now(), h.requestCounts())
+		h.outcomeWindow.Record(time.Now(), h.outcomeCounts())
 		h.history.Record(time.Now(), h.readings(), !self.standsBy() && !self.Witness)
 		// Ask between two samples: with equal clocks, the holder takes its own right now.
 		if step%copySteps == 0 && self.standsBy() && h.Local().Web != "" && wait.Sleep(ctx, history.Step/2) {

@@ -13,8 +13,26 @@ import (
 
 const notServed = "not served: "
 
-// servedText says how a service is served.
+// servedText says what the clients of a service get.
 func servedText(f *facts.Service) string {
+	p, hindered := clientProblem(f)
+	switch uncertified := uncertifiedNames(f); {
+	case f.Maintenance != "":
+		return f.Maintenance
+	case hindered:
+		return p.Text
+	case len(uncertified) > 1:
+		return fmt.Sprintf("no valid certificate for %s and %d more", uncertified[0], len(uncertified)-1)
+	case len(uncertified) == 1:
+		return "no valid certificate for " + uncertified[0]
+	case f.Responds != 0 && len(f.Routes) == 0:
+		return fmt.Sprintf("answers every request with %d", f.Responds)
+	}
+	return serversText(f)
+}
+
+// serversText says how far the servers and connection slots of a service can serve its clients.
+func serversText(f *facts.Service) string {
 	all, replicas := len(f.Servers), 0
 	for i := range f.Servers {
 		if f.Servers[i].Condition.Replica {
@@ -46,11 +64,14 @@ func servedText(f *facts.Service) string {
 
 // serviceProblems returns the problems of a service and its servers.
 func serviceProblems(s *facts.Service) (all []facts.Problem) {
-	if s.Usable == 0 && !s.Serverless || s.State == "refusing" {
+	if p, ok := clientProblem(s); ok {
+		all = append(all, p)
+	}
+	if lacksServers(s) && s.Maintenance == "" {
 		all = append(all, noServerProblem(s))
 	} else if s.State == "full" {
 		p := facts.Problem{
-			Kind: facts.ServiceFull, Severe: true, Service: s.Name, Text: s.Text,
+			Kind: facts.ServiceFull, Severe: true, Service: s.Name, Text: serversText(s),
 			Why: "new clients have to wait", Fix: fmt.Sprintf("penctl service %s connections shows who has the slots; conn_max sets their number", s.Name),
 		}
 		if s.Waiting > 0 {
@@ -80,9 +101,13 @@ func serviceProblems(s *facts.Service) (all []facts.Problem) {
 	return all
 }
 
+func lacksServers(s *facts.Service) bool {
+	return s.Usable == 0 && !s.Serverless || s.State == "refusing"
+}
+
 // noServerProblem returns the problem of a service in which no server is up.
 func noServerProblem(s *facts.Service) facts.Problem {
-	p := facts.Problem{Kind: facts.NoServer, Severe: true, Service: s.Name, Text: s.Text}
+	p := facts.Problem{Kind: facts.NoServer, Severe: true, Service: s.Name, Text: serversText(s)}
 	switch {
 	case s.ChecksIgnored:
 		p.Kind, p.Severe = facts.ChecksIgnored, !slices.ContainsFunc(s.Servers, acceptsConnections)

@@ -101,6 +101,33 @@ func TestProblemsOfAService(t *testing.T) {
 			name: "one slow, one slow long ago", service: serviceOf(isUp, isUp, isUp, isUp), change: times(3, 1500, 3, 2000), text: "warning served",
 			want: []string{"warning server_slow web: server 1 (a:80) is slow: it responds after 1.5 s, the others typically after 3 ms"},
 		},
+		{
+			name: "respond 503", service: serviceOf(isUp), change: func(s *facts.Service) { s.Responds = 503 },
+			text: "critical not served: respond answers with 503 instead of the servers",
+			want: []string{"critical fixed_response web: not served: respond answers with 503 instead of the servers"},
+		},
+		{name: "made to respond", service: serviceOf(), change: func(s *facts.Service) { s.Responds, s.Serverless = 503, true }, text: "ok answers every request with 503"},
+		{
+			name: "all denied", service: serviceOf(isUp), change: func(s *facts.Service) { s.DeniesAll, s.RefusedShare = true, 1 },
+			text: "critical not served: client_acl denies every client", want: []string{"critical all_denied web: not served: client_acl denies every client"},
+		},
+		{name: "some fail", service: serviceOf(isUp), change: func(s *facts.Service) { s.ErrorShare, s.RefusedShare = 0.5, 0.5 }, text: "ok served"},
+		{
+			name: "maintenance", service: serviceOf(isRefused), change: func(s *facts.Service) { s.Maintenance, s.ErrorShare = "in maintenance", 1 },
+			text: "warning in maintenance", want: []string{refused},
+		},
+		{
+			name: "no certificate", service: serviceOf(isUp), change: func(s *facts.Service) {
+				s.RefusedShare, s.Certificates = 1, []facts.Certificate{{Name: "a.test", State: facts.CertificateMissing, Failures: 1}}
+			},
+			text: "critical no valid certificate for a.test", want: []string{"critical acme web: a.test has no certificate yet"},
+		},
+		{
+			name: "expired file", service: serviceOf(isUp), change: func(s *facts.Service) {
+				s.FileCertificate = &facts.Certificate{Name: "a.test", State: facts.CertificateExpired}
+			},
+			text: "critical no valid certificate for a.test", want: []string{"critical certificates web: the certificate of a.test expired 0 s ago"},
+		},
 		{name: "all slow", service: serviceOf(isUp, isUp), change: times(900, 1500), text: "ok served"},
 		{name: "slower, but fast enough", service: serviceOf(isUp, isUp), change: times(1, 80), text: "ok served"},
 	} {

@@ -2,7 +2,7 @@ package facts
 
 import "time"
 
-// Certificate is the condition of a certificate that pen orders by ACME.
+// Certificate is the condition of a certificate. Attempts and failures are those of ACME.
 type Certificate struct {
 	Name     string           `json:"name"`
 	State    CertificateState `json:"state"`

@@ -83,6 +83,19 @@ type Service struct {
 	Requests     *Requests     `json:"requests,omitempty"`     // nil: it gets no HTTP requests
 	Survival     *Survival     `json:"survival,omitempty"`     // nil: without survive
 
+	Scheme      string            `json:"scheme"`                // what clients speak: https, http, tls, tcp or udp
+	Routes      map[string]string `json:"routes,omitempty"`      // the service for each pattern
+	Responds    int               `json:"responds,omitempty"`    // the status of `respond`
+	Maintenance string            `json:"maintenance,omitempty"` // planned maintenance in words; empty: none
+	DeniesAll   bool              `json:"denies_all,omitempty"`  // client_acl permits nobody
+
+	// FileCertificate is the certificate that expires first, unless that is one of Certificates.
+	FileCertificate *Certificate `json:"file_certificate,omitempty"`
+	// ErrorShare and RefusedShare, from 0 to 1, are of the latest requests and clients. They are
+	// absent if the last minute had too few.
+	ErrorShare   float64 `json:"error_share,omitempty"`
+	RefusedShare float64 `json:"refused_share,omitempty"`
+
 	Level         Level `json:"level"`                    // of its worst problem
 	ChecksIgnored bool  `json:"checks_ignored,omitempty"` // all servers fail their checks, and get clients anyway
 	EmergencyOnly bool  `json:"emergency_only,omitempty"` // only its emergency server gets clients

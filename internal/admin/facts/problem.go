@@ -68,6 +68,11 @@ const (
 	ACMEFails     Kind = "acme"
 	ServerErrors  Kind = "server_errors"
 
+	FixedResponse  Kind = "fixed_response"
+	AllDenied      Kind = "all_denied"
+	RequestsFail   Kind = "requests_fail"
+	ClientsRefused Kind = "clients_refused"
+
 	DiscoveryFailed Kind = "discovery_failed"
 	DiscoveryFull   Kind = "discovery_full"
 

@@ -75,3 +75,17 @@ func (w *Window) Recent(key Key, present Requests, now time.Time) (grown Request
 	perSecond = float64(present.since(late.counts[key]).Total) / max(now.Sub(late.at).Seconds(), 1)
 	return present.since(w.snapshots[0].counts[key]), perSecond
 }
+
+// LatestErrorShare returns the share of errors in the shortest span, of at least one Step, that has
+// enough requests; 0 if the window has too few. So on a busy service it follows a change in seconds.
+func (w *Window) LatestErrorShare(key Key, present Requests, enough uint64) float64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i := max(len(w.snapshots)-2, 0); i >= 0 && i < len(w.snapshots); i-- {
+		before := w.snapshots[i].counts[key]
+		if grown := present.since(before); !present.restarted(before) && max(grown.Total, grown.Errors) >= enough {
+			return float64(grown.Errors) / float64(max(grown.Total, grown.Errors))
+		}
+	}
+	return 0
+}

@@ -44,3 +44,29 @@ func TestRequestSamples(t *testing.T) {
 		t.Errorf("a series without requests reads as %v, %v", older, err)
 	}
 }
+
+func TestLatestErrorShareFollowsAChange(t *testing.T) {
+	var w Window
+	var total Requests
+	now := time.Now()
+	for i, c := range []struct {
+		steps int
+		each  Requests
+		want  float64
+	}{
+		{9, Requests{Total: 1, Errors: 1}, 0}, // too few
+		{1, Requests{Total: 1, Errors: 1}, 1},
+		{12, Requests{Total: 100}, 0},
+		{2, Requests{Total: 100, Errors: 100}, 1},
+		{1, Requests{Total: 100}, 0.5},
+		{13, Requests{}, 0},
+	} {
+		for range c.steps {
+			w.Record(now, map[Key]Requests{{}: total})
+			now, total = now.Add(Step), total.Plus(c.each)
+		}
+		if got := w.LatestErrorShare(Key{}, total, 10); got != c.want {
+			t.Errorf("phase %d: got %v, want %v", i, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package commands
+
+import (
+	"fmt"
+	"net/http"
+
+	"pen/internal/admin/facts"
+	"pen/internal/admin/history"
+	"pen/proxy"
+	"pen/state"
+)
+
+// Healthy servers do not prove that clients are served: a setting may keep them out, or their
+// requests may fail. What is found here is only reported, and never moves an address.
+
+// nearlyAll is the share of failures from which a service no longer counts as served.
+const nearlyAll = 0.9
+
+// clientProblem returns what keeps the clients of a service from its servers. A known cause comes
+// before the measured failures, which are its symptoms.
+func clientProblem(s *facts.Service) (p facts.Problem, found bool) {
+	p = facts.Problem{Service: s.Name, Severe: true}
+	penctl := "penctl service " + s.Name
+	switch {
+	case s.Maintenance != "":
+		return p, false
+	case s.DeniesAll:
+		p.Kind, p.Text = facts.AllDenied, notServed+"client_acl denies every client"
+		p.Why, p.Fix = "an address that matches no entry gets the opposite of the last one", penctl+" client_acl shows which access list to correct"
+	case s.Responds >= http.StatusBadRequest && !s.Serverless: // without servers, that is its purpose
+		p.Kind, p.Text = facts.FixedResponse, fmt.Sprintf("%srespond answers with %d instead of the servers", notServed, s.Responds)
+		p.Severe = s.Responds >= http.StatusInternalServerError
+		p.Why, p.Fix = "clients get an error", penctl+" no respond; for planned work: "+penctl+" maintenance"
+	case lacksServers(s) && noServerProblem(s).Severe, s.State == "full", len(uncertifiedNames(s)) > 0:
+		return p, false
+	case s.ErrorShare >= nearlyAll:
+		p.Kind, p.Text = facts.RequestsFail, fmt.Sprintf("%s%.0f %% of the latest requests failed", notServed, 100*s.ErrorShare)
+		p.Why, p.Fix = "the servers answer with 5xx, or not at all", "check the servers' logs, and what they all depend on"
+	case s.RefusedShare >= nearlyAll:
+		p.Kind, p.Text = facts.ClientsRefused, fmt.Sprintf("%.0f %% of the latest clients were refused", 100*s.RefusedShare)
+		p.Severe = false // any unwanted client can cause it
+		p.Why, p.Fix = "a limit, an access list or a TLS setting may keep the wrong clients out", "penctl events shows who was refused, and why"
+	default:
+		return p, false
+	}
+	return p, true
+}
+
+// addSettingFacts adds the settings that decide what the clients of s get.
+func addSettingFacts(f *facts.Service, v *state.View, s *state.Service) {
+	f.Responds, f.Routes = int(s.HTTP.Respond), map[string]string{}
+	for pattern, route := range s.Routes {
+		f.Routes[pattern] = route.To
+	}
+	switch {
+	case s.TLS.Enabled() && s.HTTP.Heads:
+		f.Scheme = "https"
+	case s.TLS.Enabled():
+		f.Scheme = "tls"
+	case s.HTTP.Heads, f.Requests != nil:
+		f.Scheme = "http"
+	default:
+		f.Scheme = f.Protocol
+	}
+}
+
+// The two series of a service in Handler.outcomeWindow.
+func requestsKey(s *state.Service) history.Key { return history.Key{Service: s.Name, Server: 0} }
+func clientsKey(s *state.Service) history.Key  { return history.Key{Service: s.Name, Server: 1} }
+
+// outcomes counts the requests that went to the servers of s, and its clients with refusals as
+// errors. Those requests also count as clients: a few kept connections may carry all the traffic.
+func (h *Handler) outcomes(s *state.Service, figures *proxy.ServiceStats) (requests, clients history.Requests) {
+	for server, c := range h.responses(s) {
+		if server != state.None && server != state.Abuse {
+			requests = requests.Plus(requestsOf(&c))
+		}
+	}
+	clients.Total = figures.Accepted + requests.Total
+	for reason, n := range figures.Refused {
+		switch reason {
+		case "banned", "maintenance": // intended
+		case "no_server", "all_down", "tls_certificate": // their own problems end with the repair
+		default:
+			clients.Errors += n
+		}
+	}
+	return requests, clients
+}
+
+// outcomeCounts returns the outcomes of all services.
+func (h *Handler) outcomeCounts() map[history.Key]history.Requests {
+	all := map[history.Key]history.Requests{}
+	for _, s := range h.State.View().Services {
+		figures := h.Proxy.Stats(s.Name)
+		all[requestsKey(s)], all[clientsKey(s)] = h.outcomes(s, &figures)
+	}
+	return all
+}
+
+func (h *Handler) addOutcomeFacts(f *facts.Service, s *state.Service, figures *proxy.ServiceStats) {
+	requests, clients := h.outcomes(s, figures)
+	f.ErrorShare = h.outcomeWindow.LatestErrorShare(requestsKey(s), requests, minJudgedRequests)
+	f.RefusedShare = h.outcomeWindow.LatestErrorShare(clientsKey(s), clients, minJudgedRequests)
+}
