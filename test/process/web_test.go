@@ -173,7 +173,7 @@ func TestPageAgreesWithPenctl(t *testing.T) {
 	page.do("POST", "/url", map[string]string{"url": "http://127.0.0.1:" + port + "/"}, nil)
 	var shown [][]string
 	if !rig.Eventually(rig.Patience, func() bool {
-		page.look(`return [...document.querySelectorAll("tbody tr")].map((r) => {
+		page.look(`return [...document.querySelectorAll("article tbody tr")].map((r) => {
 			const [who, state, connections] = [...r.children].map((c) => c.innerText);
 			const [address, number] = who.split("\nserver ");
 			return [number, address, state, connections];
@@ -183,6 +183,15 @@ func TestPageAgreesWithPenctl(t *testing.T) {
 		t.Fatalf("the page shows %q", shown)
 	}
 	compareServers(t, shown, listed)
+	var row, code string
+	page.look(`return document.querySelector("#rows tr").innerText`, &row)
+	contains(t, "the service's row", row, "served by 1 of 3 servers", ": failed", ": drain")
+	page.look(`const e = el("p", "");
+		showAdvice(e, {fix: "on a: systemctl status pen; penctl cluster diff a shows it, then penctl reload on each"});
+		return [...e.children].map((c) => c.textContent).join("|")`, &code)
+	if want := "systemctl status pen|penctl cluster diff a|penctl reload"; code != want {
+		t.Errorf("set as code: %q, want %q", code, want)
+	}
 	var errors []any
 	page.do("POST", "/se/log", map[string]string{"type": "browser"}, &errors)
 	if len(errors) > 0 {

@@ -63,6 +63,26 @@ function bytesPerSecond(n) {
 }
 
 const colours = { ok: "good", warning: "warn", critical: "bad" };
+const serviceColour = (s) => (s.maintenance && s.level !== "critical" ? "planned" : colours[s.level]);
+const serverColour = ({ condition: c }) => (c.state === "up" || c.replica ? "good" : c.state === "failed" || c.state === "silent" ? "bad" : "warn");
+const serviceName = (s) => (s.name === "default" ? "Default service" : s.name);
+const listener = (s) => `${s.listen || "no listener,"} ${s.scheme}`;
+
+function markErrors(e, requests) {
+  e.classList.toggle("some", requests?.error_share > 0);
+  e.classList.toggle("most", requests?.error_share > 0.5);
+}
+
+// A command in a remedy is in backquotes, or runs from the name of a program to where the sentence goes on.
+const command = /(`[^`]+`|\b(?:penctl|systemctl|journalctl|sysctl|nft|scp|cp|ip|tc|ethtool|ipvsadm|chgrp|certbot) .*?(?=[,;] |\)| \(| (?:shows|tests|on|where)\b|$))/;
+
+// showAdvice shows why a problem matters and how to fix it, with commands set as code.
+function showAdvice(e, p) {
+  const why = p?.why ? capital(p.why) + ". " : "", fix = p?.fix ? "Fix: " + p.fix : "";
+  if (e.shown === why + fix) return;
+  e.shown = why + fix;
+  e.replaceChildren(why, ...fix.split(command).map((part, i) => (i % 2 ? el("code", "", part.replaceAll("`", "")) : part)));
+}
 
 // The last ten minutes come from the node: a series for each service (server -1) and each server, the newest sample
 // last. null is a time of which nothing is known.
@@ -143,26 +163,31 @@ function headline(n) {
     const [s] = services, said = severe.find((p) => p.service === s.name && p.text === s.text);
     return [`${s.name}: ${said ? s.text : s.text.split(":")[0]}`, said]; // else the list has the reason
   }
+  const warnings = n.problems.length ? ", with warnings" : "";
+  const refusing = n.problems.find((p) => p.kind === "clients_refused");
+  if (refusing) return [`${refusing.service}: ${refusing.text}`, refusing];
+  const planned = n.services.filter((s) => s.maintenance);
+  if (planned.length) return [(planned.length > 1 ? `${planned.length} of ${n.services.length} services are in maintenance` : `${planned[0].name}: ${planned[0].maintenance}`) + warnings];
   const holder = n.cluster?.members.find((m) => m.holder);
-  if (n.services.length === 0 && holder) return [`${holder.name} holds the address${n.problems.length ? ", with warnings" : ""}`];
+  if (n.services.length === 0 && holder) return [`${holder.name} holds the address${warnings}`];
   if (n.services.length === 0) return ["There is no service yet"];
-  return [n.problems.length ? "Clients are served, with warnings" : "Clients are served"];
+  return ["Clients are served" + warnings];
 }
 
 function showNow(n) {
   const severe = n.problems.some((p) => p.severe);
   const [text, said] = headline(n);
   tell($("headline"), text);
-  paint($("now"), severe ? "bad" : n.problems.length ? "warn" : "good");
-  document.title = `${severe ? "✕" : n.problems.length ? "!" : "✓"} ${n.node}: ${text}`;
-  const advice = (p) => [p.why && capital(p.why) + ".", p.fix && "Fix: " + p.fix].filter(Boolean).join(" ");
-  tell($("advice"), said ? advice(said) : "");
+  const [colour, sign] = severe ? ["bad", "✕"] : n.problems.length ? ["warn", "!"] : n.services.some((s) => s.maintenance) ? ["planned", "–"] : ["good", "✓"];
+  paint($("now"), colour);
+  document.title = `${sign} ${n.node}: ${text}`;
+  showAdvice($("advice"), said);
   list($("problems"), n.problems.filter((p) => p !== said), (p, i) => i, () => el("li", "", el("b", ""), el("span", ""), el("small", "")), (e, p) => {
     paint(e, p.severe ? "severe" : "");
     tell(e.children[0], [p.node, p.service, ""].filter((part) => part !== undefined).join(": "));
     const named = `node ${p.node} `;
     tell(e.children[1], p.text.startsWith(named) ? p.text.slice(named.length) : p.text);
-    tell(e.children[2], advice(p));
+    showAdvice(e.children[2], p);
   });
 }
 
@@ -175,8 +200,7 @@ function showCluster(n) {
   if (c.holder && c.since) text += ` for ${since(n.time, c.since)}`;
   if (text) text += ".";
   const move = c.last_move;
-  if (move && move.to === c.holder) text += ` It moved from ${move.from}: ${move.why || "reason unknown"}.`;
-  else if (move) text += ` ${where} last moved ${since(n.time, move.at)} ago, from ${move.from} to ${move.to}: ${move.why || "reason unknown"}.`;
+  tell($("move"), move ? `Last move ${since(n.time, move.at)} ago, from ${move.from} to ${move.to}: ${move.why || "reason unknown"}.` : "");
   if (c.holder && c.holder !== n.node && n.figures_of === n.node) text += ` ${c.holder} does not report its statistics; those below are from ${n.node}.`;
   tell($("holder"), text);
   tell($("quorum"), `cluster ${c.name}, ${c.members.filter((m) => m.alive).length} of ${c.members.length} alive`);
@@ -198,7 +222,58 @@ function showCluster(n) {
   });
 }
 
+// One row for each service.
+
+// showLabels shows up to most labels, each a text and a colour, and counts the rest. If they do not
+// all fit, the worst come first.
+function showLabels(parent, labels, most) {
+  if (labels.length > most) {
+    const rank = ([, colour]) => ["warn", "bad"].indexOf(colour);
+    labels = [...labels.sort((a, b) => rank(b) - rank(a)).slice(0, most), [`and ${labels.length - most} more`, ""]];
+  }
+  list(parent, labels, (_, i) => i, () => el("span", ""), (e, [text, colour]) => {
+    tell(e, text);
+    paint(e, "state " + colour);
+  });
+}
+
+function newRow(s) {
+  const link = el("a", "", serviceName(s));
+  link.href = "#service-" + s.name;
+  return el("tr", "", el("td", "who", link, el("small", "")), el("td", "how", el("span", "")), el("td", "labels"), el("td", "number open"), el("td", "number more"), el("td", "number errors"));
+}
+
+function showRow(row, s) {
+  const [who, how, servers, connections, requests, errors] = row.children;
+  paint(row, s.text === "served" ? "sound" : "");
+  tell(who.children[1], listener(s));
+  tell(how.children[0], s.text);
+  paint(how.children[0], "state " + serviceColour(s));
+  showLabels(servers, s.servers.map((v) => {
+    const note = v.condition.replica ? "replica" : v.condition.state !== "up" ? v.condition.state : v.backup && "backup";
+    return [(v.name || v.address) + (note ? ": " + note : ""), serverColour(v)];
+  }), 8);
+  tell(connections, count(s.connections));
+  tell(requests, rate(s.requests?.per_second ?? null));
+  tell(errors, errorShare(s.requests));
+  markErrors(errors, s.maintenance ? null : s.requests);
+}
+
 // Services, and their servers.
+
+function certificateLabel(c, now) {
+  if (c.state === "missing") return [`${c.name}: missing`, c.fallback ? "warn" : "bad"];
+  if (c.state === "expired") return [`${c.name}: expired ${since(now, c.expires)} ago`, "bad"];
+  return [`${c.name}: expires in ${since(c.expires, now)}`, c.failures ? "warn" : "good"];
+}
+
+function showSetup(e, s, n) {
+  const groups = [
+    ["Certificates", [s.certificates ?? [], s.file_certificate ?? []].flat().map((c) => certificateLabel(c, n.time))],
+    ["Routes", Object.entries(s.routes ?? {}).map(([pattern, to]) => [`${pattern} → ${to}`, ""])],
+  ].filter(([, labels]) => labels.length);
+  list(e, groups, ([title]) => title, ([title]) => el("div", "", el("dt", "", title), el("dd", "labels")), (d, [, labels]) => showLabels(d.children[1], labels, 20));
+}
 
 const columns = [
   ["Server", "who"], ["State", "how"], ["Connections", "number open"], ["Response time", "number time"], ["Errors in 1 min", "number errors"], ["New per second", "number more rate"],
@@ -211,17 +286,19 @@ function newService() {
   return el("article", "",
     el("header", "", el("h2", ""), el("span", "state"), el("small", "")),
     el("dl", "figures"),
-    el("div", "charts", figure("New connections"), figure("Requests; errors in red"), figure("Slowest response time")),
-    el("table", "", el("thead", "", head), el("tbody", "")));
+    el("table", "", el("thead", "", head), el("tbody", "")),
+    el("dl", "setup"),
+    el("div", "charts", figure("New connections"), figure("Requests; errors in red"), figure("Slowest response time")));
 }
 
 function showService(e, s, n) {
-  const [header, numbers, charts, table] = e.children;
+  const [header, numbers, table, setup, charts] = e.children;
   const [name, state, where] = header.children;
-  tell(name, s.name === "default" ? "Default service" : s.name);
+  e.id = "service-" + s.name;
+  tell(name, serviceName(s));
   tell(state, s.text);
-  paint(state, "state " + colours[s.level]);
-  tell(where, (s.listen ? s.listen + " " : "") + s.protocol);
+  paint(state, "state " + serviceColour(s));
+  tell(where, listener(s));
 
   const whole = seriesOf(s.name, -1);
   const figures = [
@@ -232,7 +309,7 @@ function showService(e, s, n) {
   ];
   const http = s.requests;
   if (http) {
-    figures.unshift(["requests per second", rate(growth(e, "requests", http.total, n) ?? http.per_second)], ["errors in 1 min", errorShare(http)], ["response time", responseTime(http)]);
+    figures.unshift(["requests per second", rate(growth(e, "requests", http.total, n) ?? http.per_second)], ["errors in 1 min", errorShare(http), s.maintenance ? null : http], ["response time", responseTime(http)]);
   }
   e.classList.toggle("http", Boolean(http));
   if (s.survival) {
@@ -243,7 +320,12 @@ function showService(e, s, n) {
   if (s.queue) figures.push(["queued", `${count(s.queued)} of ${count(s.queue)}`]);
   const refused = Object.entries(s.refused).map(([why, times]) => `${count(times)} ${why.replaceAll("_", " ")}`);
   if (refused.length) figures.push(["refused in the last 10 min", count(total(whole.failures))], ["refused since the start", refused.join(", ")]);
-  list(numbers, figures, (f) => f[0], () => el("div", "", el("dt", ""), el("dd", "")), (d, f) => { tell(d.children[0], f[0]); tell(d.children[1], f[1]); });
+  list(numbers, figures, (f) => f[0], () => el("div", "", el("dt", ""), el("dd", "")), (d, [title, value, requests]) => {
+    tell(d.children[0], title);
+    tell(d.children[1], value);
+    markErrors(d.children[1], requests);
+  });
+  showSetup(setup, s, n);
 
   const ofServers = s.servers.map((v) => seriesOf(s.name, v.number));
   const [connects, requests, times] = charts.children, time = http ? "response_ms" : "first_byte_ms";
@@ -252,6 +334,7 @@ function showService(e, s, n) {
   showFigure(requests, whole.requests, whole.errors, (v) => `${count(v)}/s`);
   showFigure(times, slowest, [], duration);
   requests.hidden = !http;
+  charts.hidden = ![whole.connects, whole.requests, whole.failures, whole.bytes].some((samples) => samples.some(Boolean));
 
   const top = scaleOf(...ofServers.map((h) => (http ? h.requests : h.connects))); // one scale, so that servers can be compared
   times.hidden = table.hidden = s.servers.length === 0;
@@ -270,7 +353,7 @@ function newServer() {
   const button = el("button", "", "Change …");
   button.type = "button";
   button.onclick = () => changeServer(row.service, row.server);
-  row.querySelector(".who").append(el("b", ""), el("small", ""));
+  row.querySelector(".who").append(el("b", ""), el("i", ""), el("small", ""));
   row.querySelector(".how").append(el("span", "state"));
   row.querySelector(".chart").append(chart());
   row.querySelector(".act").append(button);
@@ -282,19 +365,18 @@ function showServer(row, v, s, n, top) {
   row.server = v;
   const [who, how, connections, time, errors, fresh, traffic, failures, picture] = row.children;
   const h = seriesOf(s.name, v.number);
-  const { state, replica } = v.condition;
-  const colour = state === "up" || replica ? "good" : state === "failed" || state === "silent" ? "bad" : "warn";
+  const colour = serverColour(v);
   paint(row, colour === "good" ? "sound" : "");
   tell(who.children[0], v.name || v.address || v.number);
-  tell(who.children[1], v.name ? `server ${v.number}, ${v.address}` : `server ${v.number}`);
+  tell(who.children[1], [v.backup && " backup", v.weight && ` weight ${v.weight}`, v.priority && ` prio ${v.priority}`].filter(Boolean).join(","));
+  tell(who.children[2], v.name ? `server ${v.number}, ${v.address}` : `server ${v.number}`);
   tell(how.children[0], v.text);
   paint(how.children[0], "state " + colour);
   tell(connections, v.connections_max ? `${count(v.connections)} of ${count(v.connections_max)}` : count(v.connections));
   tell(time, s.requests ? responseTime(v.requests) : duration(v.first_byte_us / 1000 || v.first_byte_ms || null));
   time.classList.toggle("slow", Boolean(v.slow));
   tell(errors, errorShare(v.requests));
-  errors.classList.toggle("some", v.requests?.error_share > 0);
-  errors.classList.toggle("most", v.requests?.error_share > 0.5);
+  markErrors(errors, v.requests);
   if (s.requests) tell(fresh, rate(v.requests ? (growth(row, "requests", v.requests.total, n) ?? v.requests.per_second) : null));
   else tell(fresh, rate(growth(row, "connects", v.connects, n) ?? newest(h.connects)));
   tell(traffic, bytesPerSecond(newest(h.bytes)));
@@ -312,7 +394,10 @@ function show(n) {
   tell($("node"), n.node);
   showNow(n);
   showCluster(n);
-  list($("services"), n.services, (s) => s.name, newService, (e, s) => showService(e, s, n));
+  const services = [...n.services].sort((a, b) => a.serverless - b.serverless);
+  $("overview").hidden = services.length === 0;
+  list($("rows"), services, (s) => s.name, newRow, showRow);
+  list($("services"), services, (s) => s.name, newService, (e, s) => showService(e, s, n));
   let about = `pen ${n.version} on ${n.node}, up for ${since(n.time, n.started)}`;
   if (n.figures_of !== n.node) about += `; service statistics are from ${n.figures_of}`;
   if (n.version !== version) about += `; this page was loaded from pen ${version}, so please reload it`;
