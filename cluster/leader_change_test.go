@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"pen/cluster/internal/election"
+	"pen/test/racedetector"
 )
 
 // TestTakenIsAMove: who takes the address without a quorum counts that, once, and
@@ -46,4 +48,25 @@ func TestReasonOfAChange(t *testing.T) {
 	if want.At = start.Add(-time.Second); before.last != want || before.changes != 0 {
 		t.Errorf("from before the start: %+v, %d changes; want %+v, none", before.last, before.changes, want)
 	}
+}
+
+func TestAWitnessPassesOnWhyItWasElected(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.peers[0].Witness, c.peers[2].Priority, c.preempt = true, 10, 300*ms
+		for i := range 3 {
+			c.start(i)
+		}
+		await(t, "three voters", 10*time.Second, c.members(3))
+		await(t, "the better node to hold", 10*time.Second, func() bool { return c.nodes[2].Lease().Valid })
+		c.kill(1) // the witness gets the longer log, and so wins the election
+		if _, err := c.nodes[2].Propose(t.Context(), permit(1)); err != nil {
+			t.Fatal(err)
+		}
+		c.kill(2)
+		c.start(1)
+		await(t, "the reason", 10*time.Second, func() bool {
+			return strings.HasPrefix(c.nodes[0].Status().LastChange.Reason, "transfer: witness; previous holder: ")
+		})
+	})
 }

@@ -146,7 +146,7 @@ func acmeFix(c *facts.Certificate) string {
 	case strings.HasPrefix(c.Error, "acme_ca_file"), strings.Contains(c.Error, "x509: "):
 		return "check that all nodes trust the CA's own certificate (acme_ca_file)"
 	case c.Error == "", strings.Contains(c.Error, "performing request"):
-		return "check that all nodes can connect to the CA (acme_ca)"
+		return "check that all nodes can connect to the CA (acme_server)"
 	}
 	return "correct what the error names, or wait if the CA is unavailable"
 }

@@ -239,3 +239,16 @@ func TestDoctorListsEachProblemOnce(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+func TestTheRemedyFitsTheFailureOfAnOrder(t *testing.T) {
+	for failure, want := range map[string]string{
+		"challenge http-01: connection: refused":                                     "the CA reaches a.test",
+		"account: performing request: dial tcp 192.0.2.1:443: i/o timeout":           "can connect to the CA",
+		"account: performing request: x509: certificate signed by unknown authority": "acme_ca_file",
+		"new order: rateLimited: too many certificates":                              "what the error names",
+	} {
+		if got := acmeFix(&facts.Certificate{Name: "a.test", Error: failure}); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", failure, got, want)
+		}
+	}
+}
