@@ -111,6 +111,7 @@ func (r *request) page(ctx context.Context, before *facts.Node, now time.Time, f
 	fmt.Fprintln(&b)
 	var table bytes.Buffer
 	if o, ok := toJSON([]string{"events"}, string(events)).(object); !ok || !eventTable(&table, o, now) {
+		table.Reset()
 		table.Write(events)
 	}
 	last := slices.Collect(strings.Lines(table.String()))

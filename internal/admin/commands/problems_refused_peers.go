@@ -58,7 +58,7 @@ func (s *clusterStatus) keyProblems() (all []facts.Problem) {
 	if s.Quorum || len(peers) == 0 {
 		return all
 	}
-	p := wrongKey(self, textfmt.And(names), fmt.Sprintf("on %s: cp -p %s %[2]s.old && scp %s %[2]s && systemctl restart %[4]s", self, s.keyFile, s.keyOf(peers[0]), s.unit))
+	p := wrongKey(self, textfmt.And(names), fmt.Sprintf("on %s: cp -p %s %[2]s.old && scp %s %[2]s && systemctl restart %[4]s", s.self().Addr.Addr(), s.keyFile, s.keyOf(peers[0]), s.unit))
 	if 2*len(peers) <= len(s.peers) {
 		p.Text = fmt.Sprintf("node %s has another cluster key than %s", self, textfmt.And(names))
 		p.Why = "they have no quorum, and no majority shows which key is right"

@@ -46,7 +46,7 @@ func TestTheRemedyIsRightOnTheNodeThatIsAsked(t *testing.T) {
 				refuse(s, cluster.WrongKey, 0, 2)
 			},
 			[]string{"critical cluster_warning pen2: is refused: wrong key, which differs from that of pen1 and pen3"},
-			"on pen2: cp -p /key /key.old && scp root@[fd00::11]:/key /key && systemctl restart pen",
+			"on 10.0.0.12: cp -p /key /key.old && scp root@[fd00::11]:/key /key && systemctl restart pen",
 		},
 		{
 			"a pair", func(s *clusterStatus) {
