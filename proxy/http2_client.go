@@ -164,7 +164,7 @@ func (u *serviceUse) awaitsOwnRequests(f *frontend, x *httpExchange, at time.Tim
 		return false
 	}
 	settings := f.settings.Load()
-	own, sticks := u.server, !settings.RoundRobin
+	own, sticks := u.server, settings.RemembersClients()
 	if x.plan.cookies != nil {
 		own = f.backend.CookieServer(x.plan.named, x.from.addr, now)
 		sticks = own != nil

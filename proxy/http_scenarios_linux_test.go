@@ -247,6 +247,14 @@ var httpScenarios = []httpScenario{
 		s.awaitUnused(own)
 		s.wantServer(s.other(own))
 	}},
+	{name: "a move to a backup, and back", run: func(s *httpRig) {
+		own := s.own()
+		s.apply(state.SetServer{Index: s.other(own).index, Fields: state.FieldBackup, Server: state.Server{Backup: state.BackupOn}})
+		s.setState(own, state.Maint)
+		s.wantServer(s.other(own))
+		s.setState(own, state.Ready)
+		s.wantServer(own)
+	}},
 	{name: "a move to the emergency server", run: func(s *httpRig) {
 		own, sorry := s.own(), s.newSite("sorry")
 		s.server(state.Emergency, sorry.address, nil)

@@ -177,7 +177,7 @@ func TestCommandFormatStays(t *testing.T) {
 	files := map[string]Op{
 		"command-03-level-3.bin": Set{"web", OptConnMax, Int(0)},
 		"command-03-machine.bin": Set{"web", OptHash, Int(int(HashMachine))},
-		"command-04-level-3.bin": SetServer{"web", 1, allFields, Server{FailedAt: 6, OutUntil: 7, Name: "web2", Down: Down{8, "connection refused"}, State: Drain, Silent: Down{9, "no answer"}}},
+		"command-04-level-3.bin": SetServer{"web", 1, FieldBackup - 1, Server{FailedAt: 6, OutUntil: 7, Name: "web2", Down: Down{8, "connection refused"}, State: Drain, Silent: Down{9, "no answer"}}},
 	}
 	for _, o := range all {
 		files[fmt.Sprintf("command-%02d.bin", o.op())] = o

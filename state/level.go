@@ -71,6 +71,8 @@ func requiredLevelOf(o Op) Level {
 		}
 	case SetServer:
 		switch {
+		case o.Fields&FieldBackup != 0:
+			return 5
 		case o.Fields&(FieldOutUntil|FieldName|FieldDown|FieldState|FieldSilent) != 0:
 			return 3
 		case o.Fields&FieldACLName != 0:

@@ -42,6 +42,7 @@ const (
 	FieldDown
 	FieldState
 	FieldSilent
+	FieldBackup
 )
 
 // runtimeFields are the fields that change with events at run time. Configuration files never set

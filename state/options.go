@@ -111,7 +111,8 @@ const (
 	OptRedirectTo      Option = 83 // redirect, if that is to a URL
 	OptResponseTimeout Option = 84 // milliseconds
 
-	OptLeastConn Option = 85
+	OptLeastConn          Option = 85
+	OptWeightedRoundRobin Option = 100
 
 	OptTransferDrain Option = 86
 	OptSurvive       Option = 87
@@ -269,7 +270,8 @@ var options = [...]option{
 	OptRedirectTo:      row(4, streams, redirectToOption()),
 	OptResponseTimeout: row(4, streams, responseTimeoutOption()),
 
-	OptLeastConn: row(4, proxied, boolOption("leastconn", func(t optionTarget) *bool { return &t.LeastConn })),
+	OptLeastConn:          row(4, proxied, boolOption("leastconn", func(t optionTarget) *bool { return &t.LeastConn })),
+	OptWeightedRoundRobin: row(5, proxied, enumOption("weighted_roundrobin", func(t optionTarget) *WeightedRoundRobin { return &t.WeightedRoundRobin }, "off", "on", "sticky")),
 
 	OptTransferDrain: row(4, anyEngine, globalOption(transferDrainOption())),
 	OptSurvive:       row(4, proxied, boolOption("survive", func(t optionTarget) *bool { return &t.Survive })),

@@ -124,6 +124,7 @@ var anySetServer = op(func(t *rapid.T) SetServer {
 		Soft: anyInt.Draw(t, "soft"), Hard: anyInt.Draw(t, "hard"), Weight: anyInt.Draw(t, "weight"),
 		Prio: anyInt.Draw(t, "prio"), ACL: List{anyInt.Draw(t, "acl"), anyListName.Draw(t, "acl name")}, FailedAt: anyTime.Draw(t, "mark"),
 		Name: rapid.SampledFrom([]string{"", "www1", "www2", "7up"}).Draw(t, "called"), Down: anyDown.Draw(t, "down"), Silent: anyDown.Draw(t, "silent"),
+		Backup: Backup(rapid.IntRange(0, len(BackupModes)).Draw(t, "backup")),
 	}
 	o.Fields = ServerFields(rapid.Uint16Range(0, uint16(allFields)).Draw(t, "fields"))
 	o.Server = from // unnamed fields and all: they do not count

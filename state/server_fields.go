@@ -95,9 +95,16 @@ var serverFields = []serverField{
 		same: func(a, b *Server) bool { return a.Silent == b.Silent },
 		set:  func(to, from *Server) { to.Silent = from.Silent },
 	},
+	{
+		bit: FieldBackup, name: "backup",
+		text: func(s *Server) string { return s.Backup.String() },
+		code: func(c *coder, s *Server) { c.byte((*uint8)(&s.Backup)) },
+		same: func(a, b *Server) bool { return a.Backup == b.Backup },
+		set:  func(to, from *Server) { to.Backup = from.Backup },
+	},
 }
 
-const allFields = FieldSilent<<1 - 1
+const allFields = FieldBackup<<1 - 1
 
 func numberField(bit ServerFields, name string, field func(*Server) *int) serverField {
 	return serverField{
@@ -157,6 +164,9 @@ func (s *Server) check() error {
 	}
 	if int(s.State) >= len(ServerStates) {
 		return fmt.Errorf("there is no %v", s.State)
+	}
+	if int(s.Backup) >= len(BackupModes) {
+		return fmt.Errorf("backup: unknown %v", s.Backup)
 	}
 	if t := min(s.FailedAt, s.OutUntil); t < 0 {
 		return fmt.Errorf("mark: %d is before the beginning of time", t)

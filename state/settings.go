@@ -25,6 +25,16 @@ const (
 	HashMachine      // as HashOn, and the ports of the servers do not count; from level 3 on
 )
 
+// WeightedRoundRobin says whether servers take turns in proportion to their weights.
+type WeightedRoundRobin uint8
+
+// The values of weighted_roundrobin.
+const (
+	WeightedOff    WeightedRoundRobin = iota
+	WeightedOn                        // for each connection
+	WeightedSticky                    // for each new client
+)
+
 // Fastclose says which side's end of stream closes both sides.
 type Fastclose uint8
 
@@ -104,6 +114,16 @@ type Settings struct {
 	ALPN         string // comma-separated, by preference; empty: HTTP's, if that is parsed; from level 3 on
 	ServerTLS    ServerTLS
 	Survive      bool // long connections and flows outlive the holder; from level 4 on
+
+	WeightedRoundRobin WeightedRoundRobin // from level 5 on
+}
+
+// TakesWeightedTurns reports whether weighted round robin is the method in effect.
+func (s *Settings) TakesWeightedTurns() bool { return s.WeightedRoundRobin != WeightedOff && !s.Prio }
+
+// RemembersClients reports whether a known client gets the server that it had before.
+func (s *Settings) RemembersClients() bool {
+	return !s.RoundRobin && (s.WeightedRoundRobin != WeightedOn || s.Prio)
 }
 
 // Health says how servers are checked, from level 3 on. Times are in milliseconds.

@@ -82,6 +82,8 @@ type Server struct {
 	OutUntil Time
 	// State is the operator's choice of which clients it gets, from level 3 on.
 	State ServerState
+	// Backup keeps the server in reserve, from level 5 on.
+	Backup Backup
 	// Down is what health checks have found, from level 3 on.
 	Down Down
 	// Silent is set while the server accepts connections but answers no client, from level 3 on.

@@ -91,6 +91,7 @@ func TestWhatLevel3Needs(t *testing.T) {
 		{Set{"", OptConnMax, Int(500)}, 1},
 		{SetServer{"", 0, FieldOutUntil, Server{OutUntil: 5}}, 3},
 		{SetServer{"", 0, FieldName, Server{Name: "www1"}}, 3},
+		{SetServer{"", 0, FieldBackup, Server{Backup: BackupOn}}, 5},
 		{SetServer{"", 0, FieldFailedAt, Server{FailedAt: 5}}, 1},
 	} {
 		if got := RequiredLevel([]Op{c.op}); got != c.want {

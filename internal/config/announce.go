@@ -238,7 +238,7 @@ func (c *checks) anycast() {
 		}
 	}
 	for _, s := range c.View.Services {
-		if len(s.Servers) > 1 && !s.RoundRobin && (s.Hash == state.HashOff || s.Weight || s.Prio) {
+		if len(s.Servers) > 1 && s.RemembersClients() && (s.Hash == state.HashOff || s.TakesWeightedTurns() || s.Weight || s.Prio) {
 			c.warnf(position{s.Name, "listen", 0}, "anycast without hash, or with weight or prio: a new client that reaches two nodes at once may get two servers, until the nodes have told each other")
 		}
 		if s.Transparent && !s.Source.IsValid() {

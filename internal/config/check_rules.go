@@ -198,10 +198,12 @@ func (c *checks) modes(s *state.Service) {
 		}
 	}
 	at := position{s.Name, "weight", 0}
-	if s.Weight && !s.LeastConn && weighted == 0 && len(s.Servers) > 0 && len(s.Discoveries) == 0 {
+	if s.Weight && !s.LeastConn && !s.TakesWeightedTurns() && weighted == 0 && len(s.Servers) > 0 && len(s.Discoveries) == 0 {
 		c.warnf(at, "weight is on and no server has a weight: none will be chosen")
 	}
 	c.neverChosen(s)
+	c.ignoredWeights(s)
+	c.weightedRoundRobin(s)
 	if s.Weight && s.Prio {
 		c.warnf(at, "weight has no effect while prio is on")
 	}

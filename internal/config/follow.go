@@ -19,9 +19,9 @@ func (c *checks) follow(s *state.Service) {
 		c.errorf(at, "follow %s: a service can not follow itself", s.Follow)
 	case other == nil:
 		c.errorf(at, "follow %s: there has to be a service of that name", s.Follow)
-	case s.RoundRobin:
+	case !s.RemembersClients():
 		c.warnf(at, "follow has no effect with roundrobin, which chooses for each connection")
-	case other.RoundRobin:
+	case !other.RemembersClients():
 		c.warnf(at, "follow %s: with roundrobin that service gives its clients another server each time", s.Follow)
 	case Direct(other):
 		c.warnf(at, "follow %s has no effect: with dsr_if that service remembers no clients", s.Follow)

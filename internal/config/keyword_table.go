@@ -46,6 +46,7 @@ var selectionKeywords = []Keyword{
 	onOff(state.OptWeight, "choose the server with the fewest connections in relation to its weight"),
 	withDetails(notOriginal(onOff(state.OptLeastConn, "choose the server with the fewest connections")),
 		"like weight, but a server without a weight counts as 1, and servers with equal load take turns"),
+	weightedRoundRobinKeyword,
 	onOff(state.OptPrio, "choose the available server with the lowest prio"),
 	onOff(state.OptStubborn, "close the connection if the chosen server is not available"),
 	{
@@ -132,6 +133,11 @@ var serverKeywords = []Keyword{
 		Help:   "change or add a server: acl, address, blacklist, hard, max, port, prio or weight",
 		details: []string{
 			"it also takes name NAME, and state with " + textfmt.Or(state.ServerStates),
+			"backup: the server gets clients only while all regular servers are down, blacklisted or taken out, not while they are full; backup off undoes it",
+			"of the available backups, those with the lowest prio share the clients",
+			"remembered clients and cookies leave a backup when a preferred server is back, except with backup sticky; TCP connections and UDP flows stay",
+			"with health checks, a server that is added or made ready at run time gets no client before its first pass while another is available",
+			"with a primary check, no server gets a client before its role is known, even at a start; clients wait up to queue_timeout",
 			"N is the server's number or its name",
 			"the control port also takes disable (no new clients until enable) and close (end its connections); N alone shows the server",
 		},

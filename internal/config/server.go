@@ -10,7 +10,7 @@ import (
 )
 
 // serverKeys are the keys of `server N KEY VALUE ...`.
-var serverKeys = []string{"acl", "address", "blacklist", "hard", "max", "name", "port", "prio", "state", "weight"}
+var serverKeys = []string{"acl", "address", "backup", "blacklist", "hard", "max", "name", "port", "prio", "state", "weight"}
 
 // serverActions are the actions of `server N`. They take no value, are not settings, and exist only
 // on the control port.
@@ -89,6 +89,9 @@ func setPair(op *state.SetServer, key string, value Value, e *environment) error
 		}
 		op.Fields |= state.FieldAddress
 		server.Address = address
+	case "backup":
+		op.Fields |= state.FieldBackup
+		server.Backup = state.Backup(slices.Index(state.BackupModes, value.Text))
 	case "blacklist":
 		op.Fields |= e.takeOut(server, value.Int, e.blacklist(op.Service))
 	case "disable":
@@ -234,8 +237,8 @@ func (s *Statement) checkAddresses() error {
 // lenientPairs keeps the pairs whose key is known.
 func lenientPairs(words []field) []Value {
 	var kept []Value
-	for i := 0; i+1 < len(words); i += 2 {
-		key, value := words[i], words[i+1]
+	for words = withBackupMode(words); len(words) >= 2; words = withBackupMode(words[2:]) {
+		key, value := words[0], words[1]
 		if !isServerKey(key.text) {
 			continue
 		}
@@ -251,6 +254,14 @@ func lenientPairs(words []field) []Value {
 	return kept
 }
 
+// withBackupMode turns a `backup` without a mode at the start of words into the pair `backup on`.
+func withBackupMode(words []field) []field {
+	if len(words) == 0 || words[0].text != "backup" || len(words) > 1 && slices.Contains(state.BackupModes, words[1].text) {
+		return words
+	}
+	return slices.Concat(words[:1], []field{{text: state.BackupOn.String(), column: words[0].column}}, words[1:])
+}
+
 // isServerKey reports whether key is a setting of a server.
 func isServerKey(key string) bool { return slices.Contains(serverKeys, key) }
 
@@ -259,6 +270,7 @@ func (r *parser) strictPairs(words []field) []Value {
 	var all []Value
 	seen := map[string]bool{}
 	for len(words) > 0 {
+		words = withBackupMode(words)
 		key := words[0]
 		if r.context == InControl && isServerAction(key.text) {
 			if seen[key.text] || key.text != "close" && seen["blacklist"] {
@@ -350,6 +362,8 @@ func (r *parser) pair(key string, value field) int {
 		} else if what, hint := addressWarning(value.text); what != "" {
 			r.addWarning(value.column, "address: "+what, "", hint)
 		}
+		return 0
+	case "backup": // see withBackupMode
 		return 0
 	case "name":
 		if value.text != noName {

@@ -17,9 +17,9 @@ const noName = "-"
 var reservedNames = []string{"abuse", "add", "all", "any", "default", "delete", "down", "drain", "emergency", "forever", "maint", "no", "none", "off", "on", "ready", "remove", "server", "up"}
 
 // CheckServerName returns an error for an invalid server name. That includes words that have a
-// meaning after `server`.
+// meaning after `server`, except backup, which is a common name.
 func CheckServerName(name string) error {
-	if slices.Contains(reservedNames, name) || isServerKey(name) || isServerAction(name) {
+	if slices.Contains(reservedNames, name) || isServerKey(name) && name != "backup" || isServerAction(name) {
 		return fmt.Errorf("%q is a word of the language", name)
 	}
 	return state.CheckServerName(name)

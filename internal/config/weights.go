@@ -7,7 +7,29 @@ import (
 	"pen/state"
 )
 
-// With `hash`, a server of weight 0 gets no clients once another server has a weight. So that
+var weightedRoundRobinKeyword = Keyword{
+	Name: "weighted_roundrobin", Kind: KindReplicated, Negatable: true, BareAllowed: true, PerService: true, NotOriginal: true,
+	Args: []Arg{{Name: "sticky", Type: TypeEnum, Among: []string{"sticky"}, Optional: true}},
+	Help: "choose servers in turn, in proportion to their weights",
+	details: []string{
+		"a server is chosen for each connection; with http_reuse for each request, with cookie for each new cookie",
+		"sticky: remember clients, and choose only for new ones",
+		"a server without a weight counts as 1; weight 0 gets no new clients while another server has a weight",
+		"it overrides hash, weight and leastconn; prio overrides it",
+	},
+	ops: func(s *Statement, _ *environment) ([]state.Op, error) {
+		mode := state.WeightedOn
+		switch {
+		case s.No:
+			mode = state.WeightedOff
+		case len(s.Args) > 0:
+			mode = state.WeightedSticky
+		}
+		return []state.Op{set(s, state.OptWeightedRoundRobin, state.Int(int(mode)))}, nil
+	},
+}
+
+// With `hash` or `weighted_roundrobin`, weight 0 gets no clients beside other weights. So that
 // weighting one server does not disable the rest, the command that introduces weights also sets
 // weight 1 on the servers without an explicit weight. This is done in the command and not in server
 // selection, because all nodes, including older versions, select from the state alone. With
@@ -63,7 +85,7 @@ func (e explicitWeights) implicitOps(v *state.View, ops []state.Op) (more []stat
 	return more
 }
 
-// neverChosen warns about servers that the hash never selects because of an explicit weight of 0.
+// neverChosen warns about servers that are never selected because of an explicit weight of 0.
 func (c *checks) neverChosen(s *state.Service) {
 	if !usesWeights(s) {
 		return
@@ -76,10 +98,45 @@ func (c *checks) neverChosen(s *state.Service) {
 	}
 }
 
+// ignoredWeights warns about weights that differ although the method does not look at them.
+func (c *checks) ignoredWeights(s *state.Service) {
+	why := "add weighted_roundrobin"
+	switch {
+	case Direct(s), s.Prio && len(s.Discoveries) > 0:
+		return
+	case s.Prio:
+		why = "prio is on"
+	case s.TakesWeightedTurns(), s.Weight, s.LeastConn, usesWeights(s) && s.HTTP.Cookie == "":
+		return
+	}
+	for i := range s.Servers {
+		if weight := s.Servers[i].Weight; weight > 0 && s.Servers[i].Usable() {
+			if slices.ContainsFunc(s.Servers, func(v state.Server) bool { return v.Usable() && v.Weight != weight }) {
+				c.warnf(serverPlace(s.Name, i), "the servers' weights have no effect: %s", why)
+			}
+			return
+		}
+	}
+}
+
+// weightedRoundRobin warns about the keywords that contradict it.
+func (c *checks) weightedRoundRobin(s *state.Service) {
+	switch at := (position{s.Name, "weighted_roundrobin", 0}); {
+	case s.WeightedRoundRobin == state.WeightedOff:
+	case s.Prio:
+		c.warnf(at, "weighted_roundrobin has no effect while prio is on")
+	case s.WeightedRoundRobin == state.WeightedSticky && s.RoundRobin:
+		c.warnf(at, "sticky has no effect while roundrobin is on")
+	case s.Weight, s.LeastConn, s.Hash != state.HashOff && c.mentions(position{s.Name, "hash", 0}):
+		c.warnf(at, "hash, weight and leastconn have no effect while weighted_roundrobin is on")
+	}
+}
+
 // usesWeights reports whether the choice of servers looks at weights as `hash` does. Servers
 // from DNS always have one.
 func usesWeights(s *state.Service) bool {
-	return (s.Hash == state.HashOn || s.Hash == state.HashMachine) && !s.LeastConn && !s.Weight && !s.Prio &&
+	hashed := (s.Hash == state.HashOn || s.Hash == state.HashMachine) && !s.LeastConn && !s.Weight && !s.Prio
+	return (hashed || s.TakesWeightedTurns()) &&
 		(len(s.Discoveries) > 0 || slices.ContainsFunc(s.Servers, func(v state.Server) bool { return v.Weight > 0 }))
 }
 

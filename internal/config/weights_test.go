@@ -32,6 +32,7 @@ func TestTheFirstWeightTakesNobodyOut(t *testing.T) {
 		{"with weight on later", strings.TrimPrefix(servers, "hash\n"), "server 0 weight 2\nweight", []int{2, 0, 0}},
 		{"with hash on later", strings.TrimPrefix(servers, "hash\n"), "server 0 weight 2\nhash", []int{2, 1, 1}},
 		{"with hash machine on later", strings.TrimPrefix(servers, "hash\n"), "server 0 weight 2\nhash machine", []int{2, 1, 1}},
+		{"with weighted_roundrobin", servers + "weight\n", "server 0 weight 2\nweighted_roundrobin", []int{2, 1, 1}},
 		{"in a file", servers + "server 0 weight 2\n", "", []int{2, 1, 1}},
 		{"in a file that says 0", servers + "server 0 weight 2\nserver 1 weight 0\n", "", []int{2, 0, 1}},
 	} {
@@ -94,6 +95,36 @@ func TestServersOfTheCommandLineWithoutAWeight(t *testing.T) {
 		s, err := ParseServer(text)
 		if err != nil || s.hasWeight() != want {
 			t.Errorf("%s: got %v, %v", text, s.hasWeight(), err)
+		}
+	}
+}
+
+func TestWeightsWithoutEffectAreReported(t *testing.T) {
+	const servers = "listen 80\nserver 0 address 10.0.0.1 port 80 weight 10\nserver 1 address 10.0.0.2 port 80 weight 90\n"
+	for lines, want := range map[string]bool{
+		"": true, "roundrobin": true, "prio": true, "hash compat": true, "hash\nhttp\ncookie a": true,
+		"hash": false, "weight": false, "leastconn": false, "weighted_roundrobin\nhttp\ncookie a": false, "server 0 weight 90": false,
+	} {
+		report := Checker{}.Examine(planned(t, servers+lines+"\n"), nil)
+		if slices.ContainsFunc(report, func(f Finding) bool { return strings.Contains(f.What, "weights have no effect") }) != want {
+			t.Errorf("%q: got %v, want a warning: %t", lines, report, want)
+		}
+	}
+}
+
+func TestBackupsAndWeightedRoundRobinAreReadAndWritten(t *testing.T) {
+	for lines, want := range map[string]string{
+		"weighted_roundrobin":                  "\nweighted_roundrobin\n",
+		"weighted_roundrobin sticky":           "\nweighted_roundrobin sticky\n",
+		"server 0 backup prio 2":               " prio 2 backup on\n",
+		"server 0 name backup backup":          " name backup backup on\n",
+		"server 0 backup sticky":               " backup sticky\n",
+		"server 0 backup\nserver 0 backup off": " prio 0\n",
+	} {
+		plan := planned(t, "listen 80\nserver 0 address 10.0.0.1 port 80\n"+lines+"\n")
+		text := writtenPlan(t, plan)
+		if lost := state.Diff(planned(t, text).View, plan.View); !strings.Contains(text, want) || len(lost) > 0 {
+			t.Errorf("%q: lost %v, or no %q in\n%s", lines, lost, want, text)
 		}
 	}
 }

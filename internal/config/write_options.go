@@ -11,7 +11,7 @@ import (
 var extensionOptions = []state.Option{
 	state.OptProtocol, state.OptConnMax, state.OptClientsMax, state.OptIdle, state.OptPendingMax, state.OptAcceptMax, state.OptBacklog,
 	state.OptKeepalive, state.OptTransparent, state.OptDummy, state.OptIdlers, state.OptSource, state.OptProxyOut, state.OptProxyIn,
-	state.OptResolve, state.OptDiscoverKeep, state.OptLeastConn, state.OptFollow, state.OptSlowStart, state.OptSurvive,
+	state.OptResolve, state.OptDiscoverKeep, state.OptLeastConn, state.OptWeightedRoundRobin, state.OptFollow, state.OptSlowStart, state.OptSurvive,
 	state.OptTLSCertificate, state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSClient, state.OptTLSCiphers,
 	state.OptTLSVersions, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN, state.OptACME,
 	state.OptServerTLS, state.OptServerTLSCAFile, state.OptServerTLSName,
@@ -44,7 +44,8 @@ func optionLine(s *state.Settings, o state.Option) string {
 		return "no " + word
 	}
 	switch {
-	case s.Get(o) == state.Bool(true), o == state.OptHash && s.Hash == state.HashOn:
+	case s.Get(o) == state.Bool(true), o == state.OptHash && s.Hash == state.HashOn,
+		o == state.OptWeightedRoundRobin && s.WeightedRoundRobin == state.WeightedOn:
 		return word
 	case s.Get(o) == state.Bool(false), lookup(word, InFile).Negatable && value == unsetSettings.Format(o):
 		return "no " + word

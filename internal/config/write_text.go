@@ -194,6 +194,9 @@ func (w writer) server(i int, s *state.Server) {
 	if s.State != state.Ready {
 		condition = " state " + s.State.String()
 	}
+	if s.Backup != state.BackupOff {
+		condition += " backup " + s.Backup.String()
+	}
 	w.line("server %d acl %v%s port %d max %d hard %d weight %d prio %d%s%s", i, s.ACL, address, s.Port, s.Soft, s.Hard, s.Weight, s.Prio, name, condition)
 }
 

@@ -41,6 +41,7 @@ var keywordRows = []keywordRow{
 	{add: "roundrobin", change: "no roundrobin"},
 	{add: "weight", change: "no weight"},
 	{add: "leastconn", change: "no leastconn"},
+	{add: "weighted_roundrobin", change: "weighted_roundrobin sticky", except: newLevel},
 	{add: "prio", change: "no prio"},
 	{add: "stubborn", change: "no stubborn"},
 	{add: "hash compat", change: "hash machine"},
@@ -55,6 +56,7 @@ var keywordRows = []keywordRow{
 	// Services and servers.
 	{add: "service a", change: "service b"},
 	{add: "server 1 address 127.0.0.1 port 2", change: "server 1 address 127.0.0.1 port 3"},
+	{add: "server 1 address 127.0.0.1 port 2 backup on", change: "server 1 address 127.0.0.1 port 2 backup sticky", except: newLevel},
 	{add: "emergency 127.0.0.1:2", change: "emergency 127.0.0.1:3"},
 	{add: "abuse 127.0.0.1:2", change: "abuse 127.0.0.1:3"},
 	{add: "resolve 70", change: "resolve 80"},

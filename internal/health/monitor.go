@@ -20,6 +20,7 @@ type Plan struct {
 	Rise     int           // consecutive passes that bring a server up
 	Fall     int           // consecutive failures that take a server down
 	Down     bool          // the initial status
+	Due      time.Time     // unless a check has begun since then, one is made at once
 	// ObserveOnly means that another node decides whether the server is down, as for the checks of a
 	// standby. Results are reported but do not change the status. When the rehearsal ends, Down
 	// applies again and its last results count towards Rise or Fall, so one more like them can
@@ -126,7 +127,7 @@ func (m *Monitor[K]) Set(plans map[K]Plan) {
 			if other || p.Server.Login != w.Server.Login {
 				w.endPause()
 			}
-			if other || p.ObserveOnly != w.ObserveOnly {
+			if other || p.ObserveOnly != w.ObserveOnly || p.Due.After(w.Due) {
 				begin = append(begin, w)
 			}
 			if p.ObserveOnly == w.ObserveOnly {
@@ -256,6 +257,9 @@ func (m *Monitor[K]) reschedule(w *watch[K]) {
 	pause := w.Interval - rand.N(w.Interval/10+1)
 	if w.inTransition() {
 		pause /= fastIntervalDivisor
+	}
+	if w.began.Before(w.Due) {
+		pause = 0
 	}
 	w.nextCheck, w.late = w.began.Add(pause), false
 	heap.Push(&m.next, w)

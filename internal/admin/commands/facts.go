@@ -185,7 +185,7 @@ func (l *serverLines) facts(i int) facts.Server {
 	s, f, c := &l.Servers[i], l.of(i), l.conditionOf(i)
 	return facts.Server{
 		Number: i, Name: s.Name, Address: endpoint(s), Condition: c, Text: c.Text(l.wall), Connections: f.Conns, Max: s.Soft, Hard: s.Hard, Weight: s.Weight, Priority: s.Prio,
-		Connects: f.Attempts, Failures: f.Failures, Sent: f.Sent, Received: f.Received,
+		Backup: s.Backup != state.BackupOff, Connects: f.Attempts, Failures: f.Failures, Sent: f.Sent, Received: f.Received,
 		FirstByte: f.FirstByte.Milliseconds(), FirstByteUS: f.FirstByte.Microseconds(),
 	}
 }

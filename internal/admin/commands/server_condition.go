@@ -41,6 +41,8 @@ func (l *serverLines) conditionOf(i int) facts.Condition {
 	case mark != 0 && (f.Skipped || l.probed):
 	case f.Silent.Since != 0:
 		return facts.Condition{State: "silent", Seconds: l.secondsSince(f.Silent.Since), Why: oneWord(f.Silent.Reason)}
+	case f.Unchecked:
+		return facts.Condition{State: "up", Unchecked: true}
 	case f.Share > 0 && f.Share < 100:
 		return facts.Condition{State: "up", Share: f.Share}
 	default:

@@ -99,6 +99,9 @@ func (l *serverLines) write(w *bufio.Writer, i int) {
 		fmt.Fprintf(w, " name %s", s.Name)
 	}
 	fmt.Fprintf(w, " %s", l.condition(i))
+	if s.Backup != state.BackupOff {
+		fmt.Fprintf(w, " backup %v", s.Backup)
+	}
 	if f.FirstByte > 0 {
 		fmt.Fprintf(w, " first_byte_ms %d", f.FirstByte.Milliseconds())
 	}
@@ -129,6 +132,8 @@ func (l *serverLines) condition(i int) string {
 		if c.Why != "" || c.State == "silent" {
 			text += " why " + c.Why
 		}
+	case c.Unchecked:
+		text += " check pending"
 	case c.Share > 0:
 		text += fmt.Sprintf(" share %d", c.Share)
 	}

@@ -113,6 +113,7 @@ type Server struct {
 	Hard        int       `json:"connections_hard"`
 	Weight      int       `json:"weight"`
 	Priority    int       `json:"priority"`
+	Backup      bool      `json:"backup,omitempty"`
 	Connects    uint64    `json:"connects"`
 	Failures    uint64    `json:"failures"`
 	Sent        uint64    `json:"sent"`

@@ -19,6 +19,8 @@ type Condition struct {
 	// Replica says that a failed server is a healthy database replica, where the check asks for the
 	// primary.
 	Replica bool `json:"replica,omitempty"`
+	// Unchecked says that a server that is up has yet to pass its first health check.
+	Unchecked bool `json:"unchecked,omitempty"`
 }
 
 // GetsClients reports whether new clients get the server.
@@ -62,6 +64,9 @@ func (c Condition) Text(now time.Time) string {
 		}
 		return "not used: " + c.Why
 	case "up":
+		if c.Unchecked {
+			return "waiting for its first check"
+		}
 		if c.Share > 0 {
 			return fmt.Sprintf("up, slow start at %d %%", c.Share)
 		}

@@ -10,7 +10,7 @@ import (
 // reasons say why a client has a server, or would get it.
 var reasons = map[string]string{
 	"roundrobin": "by round robin", "hash": "by the hash of its address", "weight": "by weight", "leastconn": "by the fewest connections", "prio": "by priority", "known": "the one that it has", "follow": "the machine that it has in another service",
-	"failover": "because the first choice is not available", "emergency": "because no other is available", "abuse": "since client_acl denies it",
+	"weighted_roundrobin": "by weighted round robin", "failover": "because the first choice is not available", "emergency": "because no other is available", "abuse": "since client_acl denies it",
 }
 
 // ClientText describes a client in one of the services parsed by Client, one sentence per line.

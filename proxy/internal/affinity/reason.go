@@ -12,6 +12,7 @@ const (
 	byHash
 	byWeight
 	byLeastConn
+	byWeightedTurn
 	byPrio
 	ByMemory    // it had the server before
 	ByFailover  // the previous server was unavailable
@@ -25,7 +26,7 @@ const (
 // String returns the configuration keyword responsible, where there is one.
 func (c Reason) String() string {
 	return [...]string{
-		ByTurn: "roundrobin", byCompat: "hash", byHash: "hash", byWeight: "weight", byLeastConn: "leastconn", byPrio: "prio",
+		ByTurn: "roundrobin", byCompat: "hash", byHash: "hash", byWeight: "weight", byLeastConn: "leastconn", byWeightedTurn: "weighted_roundrobin", byPrio: "prio",
 		ByMemory: "known", ByFailover: "failover", ByEmergency: "emergency", ByAbuse: "abuse", ByDenial: "denied", ByNoServer: "none", ByFollowing: "follow",
 	}[c]
 }

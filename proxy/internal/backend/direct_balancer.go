@@ -75,14 +75,17 @@ func (d *DirectBalancer) inputs(at state.Time, now time.Time, reachable func(int
 		in.Available = slot.hasAddr() && reachable(i)
 		slot.server.noteReachable(in.Available)
 		d.service.notePresence(d.config, slot.server, at)
-		if !d.config.isSkipped(slot.server, at) {
+		if slot.server.isUnchecked() {
+			earlier(at + firstCheckPoll)
+		}
+		if !d.config.isUnavailable(slot.server, at) {
 			if in.WithheldSteps = d.config.heldSteps(slot.server, at); in.WithheldSteps > 0 {
 				earlier(balance.NextStep(at, d.config.slowStart()))
 			}
 			return
 		}
 		in.Available = false
-		if d.config.isDown(slot.server) || slot.server.operatorState() != state.Ready {
+		if d.config.isDown(slot.server) || d.config.hasUnknownRole(slot.server) || slot.server.operatorState() != state.Ready {
 			return // no deadline: only a state change brings it back
 		}
 		earlier(max(state.Time(slot.server.failedAt.Load())+state.Time(d.config.Blacklist)*1000, state.Time(slot.server.outUntil.Load())))
@@ -93,7 +96,29 @@ func (d *DirectBalancer) inputs(at state.Time, now time.Time, reachable func(int
 	if d.config.emergency != nil {
 		look(&all[len(all)-1], d.config.emergency, state.Emergency)
 	}
+	d.withholdReserve(all)
 	return all, again
+}
+
+// firstCheckPoll is how soon a table with an unchecked server expires, in milliseconds. The first
+// pass changes nothing in the state, so no new view follows it.
+const firstCheckPoll = 50
+
+// withholdReserve leaves only the servers of the best rank available. Unlike activeRank, it knows
+// which servers frames can reach.
+func (d *DirectBalancer) withholdReserve(all []directServer) {
+	ranks, best := make([]rank, len(d.config.slots)), rankUnchecked
+	if all[len(all)-1].Available {
+		best = rankEmergency
+	}
+	for i := range ranks {
+		if ranks[i] = d.config.slots[i].rank(); all[i].Available {
+			best = min(best, ranks[i])
+		}
+	}
+	for i, r := range ranks {
+		all[i].Available = all[i].Available && r == best
+	}
 }
 
 // hasAddr reports whether the slot names a machine. The port does not matter.

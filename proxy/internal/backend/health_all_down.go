@@ -31,7 +31,7 @@ const (
 // role), or health_all_down is refuse.
 func (cfg *serviceConfig) whenAllDown(now state.Time) string {
 	switch {
-	case cfg.emergency != nil && cfg.emergency.usable && !cfg.Stubborn && !cfg.isSkipped(cfg.emergency.server, now):
+	case cfg.hasEmergency(now):
 		return clientsMove
 	case cfg.refusesWhenDown():
 		return clientsRefuse
@@ -39,9 +39,14 @@ func (cfg *serviceConfig) whenAllDown(now state.Time) string {
 	return clientsStay
 }
 
+// hasEmergency reports whether clients can get the emergency server.
+func (cfg *serviceConfig) hasEmergency(now state.Time) bool {
+	return cfg.emergency != nil && cfg.emergency.usable && !cfg.Stubborn && !cfg.isUnavailable(cfg.emergency.server, now)
+}
+
 // refusesWhenDown reports whether clients must never be sent to a server that fails its checks.
 func (cfg *serviceConfig) refusesWhenDown() bool {
-	return cfg.check != nil && (cfg.check.ChecksRole() || cfg.Health.AllDown == state.AllDownRefuse)
+	return cfg.check != nil && (cfg.checksRole || cfg.Health.AllDown == state.AllDownRefuse)
 }
 
 // noneUp reports whether all servers fail their checks, ignoring those that are taken out.
@@ -72,7 +77,7 @@ func (s *Service) updateAllDownPolicy() {
 	s.refusing.Store(none && cfg.whenAllDown(now) == clientsRefuse)
 }
 
-// isForbidden reports whether v is down and must get no clients, even when all have failed.
+// isForbidden reports whether v's check keeps all clients from it, even when all have failed.
 func (cfg *serviceConfig) isForbidden(v *Server) bool {
-	return cfg.refusesWhenDown() && v.down.Load() != nil
+	return cfg.refusesWhenDown() && v.down.Load() != nil || cfg.hasUnknownRole(v)
 }

@@ -44,7 +44,12 @@ func (h *Monitor) Update() {
 		for i := range cfg.slots {
 			v := cfg.slots[i].server
 			watched := serves && cfg.check != nil && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint
-			v.watched.Store(watched)
+			if v.watched.Swap(watched) && h.opts.CheckOnStandby && !h.opts.Serving() {
+				v.forgetOwnVerdict()
+			}
+			if !watched && !cfg.checksRole {
+				v.firstCheck.Store(nil)
+			}
 			if cfg.check == nil && v.clearDown() {
 				s.reporter.queue(v)
 				if s.noteTransition(v, "is not checked any more") {
@@ -95,6 +100,9 @@ func (h *Monitor) plan(s *Service, cfg *serviceConfig, v *Server, check *health.
 			Open: func(eager bool) (*health.Socket, error) { return s.prober.Open(v, address, eager) },
 		},
 	}
+	if first := v.firstCheck.Load(); first != nil {
+		plan.Due = first.after
+	}
 	if _, literal := inet.ParseAddr(v.HostName()); !literal && v.path == "" {
 		plan.Server.Name = v.HostName()
 	}
@@ -134,6 +142,7 @@ func (v *Server) recordVerdict(r health.Result, now state.Time) bool {
 // note handles the result of a check: it updates, replicates and logs the server's health.
 func (h *Monitor) note(k checkedServer, r health.Result) {
 	s, v := k.Service, k.Server
+	defer s.noteFirstCheck(v, r)
 	v.checks.Add(1)
 	v.noteCheckResult(r.Err)
 	if r.ObserveOnly {
@@ -236,11 +245,21 @@ func (v *Server) clearDown() bool {
 	return d != nil
 }
 
+// forgetOwnVerdict returns to the replicated verdict when this node stops serving. It may have been
+// the only node that had lost the server, and no new view need follow that would correct it.
+func (v *Server) forgetOwnVerdict() {
+	v.sync.mu.Lock()
+	defer v.sync.mu.Unlock()
+	if v.sync.stateHasHealth {
+		v.updateDown(v.sync.stateDown, markOrigin{})
+	}
+}
+
 // updateDown adopts the replicated health verdict, unless this node checks v itself. In that case
 // it returns outdated if the state disagrees, but only once: where all nodes serve clients they may
 // see different results, and would overwrite each other forever.
 func (v *Server) updateDown(d state.Down, marked markOrigin) (outdated bool) {
-	v.sync.stateDown, v.sync.stateWrongRole, v.sync.stateHasHealth = d.Since, health.WrongRole(d.Reason), !marked.ambiguous
+	v.sync.stateDown, v.sync.stateHasHealth = d, !marked.ambiguous
 	if d.Since != 0 && d.Since == v.sync.cleared && !v.watched.Load() {
 		return false // the clearing is about to be replicated
 	}

@@ -93,7 +93,7 @@ func (s *Service) IsGone(v *Server, now state.Time) bool {
 // hasOtherThan reports whether a regular server other than v takes clients.
 func (cfg *serviceConfig) hasOtherThan(v *Server, now state.Time) bool {
 	for i := range cfg.slots {
-		if slot := &cfg.slots[i]; slot.usable && slot.server != v && !cfg.isSkipped(slot.server, now) {
+		if slot := &cfg.slots[i]; slot.usable && slot.server != v && !cfg.isUnavailable(slot.server, now) {
 			return true
 		}
 	}

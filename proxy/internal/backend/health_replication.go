@@ -32,8 +32,7 @@ type failureSync struct {
 	stateFailedAt      state.Time // the mark in the newest view
 	proposedFail       state.Time // the mark of our last state.MarkFailed, until its echo is seen
 	proposedRecover    state.Time // the mark that our last state.ClearFailed clears, likewise
-	stateDown          state.Time // Down.Since in the newest view
-	stateWrongRole     bool       // and whether its reason is a wrong role
+	stateDown          state.Down // the verdict in the newest view
 	stateHasHealth     bool       // the state is at level 3 or above, and so stores down and silent
 	cleared            state.Time // Down.Since that clearDown removed
 	resent             bool       // the verdict was proposed again after the state contradicted it
@@ -46,7 +45,7 @@ type failureSync struct {
 // lacksDown reports whether the state disagrees with this node's health checks. Of a changed
 // reason it needs only whether a sound replica has failed, or the reverse.
 func (n *failureSync) lacksDown(now state.Down) bool {
-	return n.stateHasHealth && ((now.Since == 0) != (n.stateDown == 0) || health.WrongRole(now.Reason) != n.stateWrongRole)
+	return n.stateHasHealth && ((now.Since == 0) != (n.stateDown.Since == 0) || health.WrongRole(now.Reason) != health.WrongRole(n.stateDown.Reason))
 }
 
 // updateFrom applies a new view's data about v, above all its mark. An external change of the mark
@@ -253,7 +252,7 @@ func (fr *failureReporter) command(v *Server) (state.Command, bool) {
 	n.lastReport = time.Now()
 	c := state.Command{Time: fr.clock.At(n.lastReport)}
 	if n.lacksDown(down) {
-		c.Ops = append(c.Ops, state.UpdateHealth{Service: fr.service, Index: v.index, Was: n.addr, Port: n.port, From: n.stateDown, To: down})
+		c.Ops = append(c.Ops, state.UpdateHealth{Service: fr.service, Index: v.index, Was: n.addr, Port: n.port, From: n.stateDown.Since, To: down})
 	}
 	if lacksSilence {
 		n.proposedSilent, n.silenceEchoPending = silent.Since, true

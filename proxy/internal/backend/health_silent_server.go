@@ -185,7 +185,7 @@ func (cfg *serviceConfig) mayMarkSilent(v *Server, now state.Time) bool {
 		switch {
 		case slot.server.silent.Load() != nil:
 			silent++
-		case slot.server != v && !cfg.isSkipped(slot.server, now):
+		case slot.server != v && !cfg.isUnavailable(slot.server, now):
 			left++
 		}
 	}

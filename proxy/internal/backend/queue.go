@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"math"
@@ -21,6 +22,8 @@ import (
 //
 // A request with a cookie waits for its own server even if others are free, since its session is
 // there. If the queue is full, or after queue_timeout, it takes another.
+//
+// Clients also wait for the check that finds the primary, even if the service has no queue.
 //
 // A queued client counts towards the service's conn_max, but towards no server's limit.
 
@@ -70,6 +73,14 @@ const (
 // If v is nil, either the client must wait, see Enqueue, or it is refused, which Next has counted.
 func (s *Service) Next(sel *Selection, client netip.Addr, now state.Time) (v *Server, mustWait bool) {
 	cfg := s.config.Load()
+	if cfg.checksRole && sel.stage == chosen && sel.refusal == RefusedServers {
+		if cfg.awaitsRole(now) {
+			return nil, true
+		}
+		if sel.index == state.None { // the check may have passed since Select
+			s.chooseAgain(cfg, sel, client, now)
+		}
+	}
 	if cfg.Queue.Places != 0 && sel.refusal == RefusedServers && sel.tries < maxQueueTries {
 		if s.queue.length.Load() > 0 && sel.tries == 0 {
 			return nil, true // behind the others
@@ -90,6 +101,7 @@ func (s *Service) Next(sel *Selection, client netip.Addr, now state.Time) (v *Se
 // nextRegularServer is NextNow for a client that can wait: without the emergency server and without
 // pickAmongFailed.
 func (s *Service) nextRegularServer(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) (*Server, bool) {
+	s.enterNextRank(cfg, sel, client, now)
 	hangFilter := s.hangFilterAt(cfg, sel, client, now)
 	for sel.advance(cfg) && sel.index >= 0 {
 		if slot := cfg.slot(int(sel.index)); slot != nil && cfg.tryReserve(slot, sel, client, now, hangFilter) {
@@ -107,7 +119,7 @@ func (s *Service) nextRegularServer(cfg *serviceConfig, sel *Selection, client n
 func (s *Service) Enqueue(w *Waiter, sel *Selection, client netip.Addr, port uint16) bool {
 	q := &s.queue
 	q.mu.Lock()
-	if q.closed || q.clients.Len() >= s.config.Load().Queue.Places {
+	if q.closed || q.clients.Len() >= cmp.Or(s.config.Load().Queue.Places, state.MaxQueue) {
 		q.mu.Unlock()
 		sel.refusal = RefusedQueueFull
 		return false
@@ -253,7 +265,8 @@ func (s *Service) expireQueue(now time.Time) time.Duration {
 	defer q.mu.Unlock()
 	cfg := s.config.Load()
 	timeout := time.Duration(cfg.Queue.Timeout) * time.Millisecond
-	emergency := cfg.emergency != nil && cfg.emergency.usable && !cfg.serves(s.reporter.clock.At(now))
+	at := s.reporter.clock.At(now)
+	emergency := cfg.emergency != nil && cfg.emergency.usable && !cfg.awaitsRole(at) && !cfg.serves(at)
 	for e := q.clients.Front(); e != nil; e = q.clients.Front() {
 		w := e.Value.(*Waiter)
 		switch left := timeout - now.Sub(w.since); {

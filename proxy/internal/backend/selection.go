@@ -102,14 +102,14 @@ func (s *Service) newSelection(client netip.Addr, port uint16, known, slot int, 
 		sel.deny(cfg)
 	case slot == byCookie:
 		s.chooseByCookie(cfg, &sel, client, now, commit)
-	case cfg.RoundRobin:
+	case !cfg.RemembersClients():
 		sel.index = int16(s.pickServer(cfg, cfg.pickParamsFor(client, port), now, commit))
 	default:
 		followed := s.followedServer(cfg, client, now)
 		switch {
 		case followed != state.None && followed != known:
 			sel.index, sel.origin = int16(followed), byFollowing
-		case cfg.usable(known):
+		case cfg.usable(known) && !cfg.needsNewChoice(known, client, now):
 			sel.index, sel.origin = sel.remembered, byMemory
 		default:
 			sel.index = int16(s.pickServer(cfg, cfg.pickParamsFor(client, port), now, commit))
@@ -140,6 +140,7 @@ func (s *Service) NextNow(sel *Selection, client netip.Addr, now state.Time) (*S
 	if sel.idler && s.queue.length.Load() > 0 {
 		return nil, false
 	}
+	s.enterNextRank(cfg, sel, client, now)
 	hangFilter := noHangFilter
 	if sel.stage != exhausted { // the filter may scan all servers, and refused clients come in floods
 		hangFilter = s.hangFilterAt(cfg, sel, client, now)
@@ -202,6 +203,9 @@ func (cfg *serviceConfig) isEligible(slot *serverSlot, sel *Selection, client ne
 	if sel.index >= 0 && !cfg.acls.Permits(slot.acl, client) {
 		return false
 	}
+	if sel.index >= 0 && cfg.algorithm == balance.WeightedRoundRobin && cfg.excludes(slot) && !sel.isReturning() {
+		return false
+	}
 	if sel.index >= 0 && !hangFilter.accepts(slot.server) {
 		sel.sawFull = true
 		return false
@@ -253,16 +257,17 @@ func (cfg *serviceConfig) pickParamsFor(client netip.Addr, port uint16) balance.
 // dry run, which advances neither round robin nor slow start.
 func (s *Service) pickServer(cfg *serviceConfig, q balance.Params, now state.Time, commit bool) int {
 	hangFilter := s.hangFilterFor(cfg, q.Client, now)
-	if q.Starting = s.isStarting(cfg, now); q.Starting {
-		q.Turn = s.startingTurn.Load()
+	if q.Starting = s.isStarting(cfg, now); q.Starting || q.Method == balance.WeightedRoundRobin {
+		q.Turn = s.turns.Load()
 		if commit {
-			q.Turn = s.startingTurn.Add(1)
+			q.Turn = s.turns.Add(1) - 1
 		}
 	}
+	active := cfg.activeRank(now)
 	at := func(i int) balance.Server {
 		slot := &cfg.slots[i]
 		c := balance.Server{
-			Usable: slot.usable, Skipped: cfg.isSkipped(slot.server, now) || !hangFilter.accepts(slot.server),
+			Usable: slot.usable, Skipped: cfg.isUnavailable(slot.server, now) || slot.rank() > active || !hangFilter.accepts(slot.server),
 			Weight: slot.weight, Prio: slot.prio, Key: slot.key,
 			Conns: slot.server.conns.Load(),
 		}

@@ -57,11 +57,11 @@ func (s *Service) reserveRecovered(cfg *serviceConfig, sel *Selection, client ne
 	if cfg.Stubborn || sel.refusal == RefusedPorts {
 		return nil
 	}
-	method, hangFilter := cfg.pickParamsFor(client, 0), s.hangFilterAt(cfg, sel, client, now)
+	hangFilter := s.hangFilterAt(cfg, sel, client, now)
 	for i := range cfg.slots {
 		slot, trial := &cfg.slots[i], *sel
 		trial.index = int16(i)
-		if !method.Excludes(slot.weight) && !cfg.isSkipped(slot.server, now) && cfg.tryReserve(slot, &trial, client, now, hangFilter) {
+		if !cfg.excludes(slot) && !cfg.isSkipped(slot.server, now) && cfg.tryReserve(slot, &trial, client, now, hangFilter) {
 			*sel = trial
 			return slot
 		}

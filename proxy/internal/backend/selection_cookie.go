@@ -28,7 +28,7 @@ func (s *Service) SelectByCookie(client netip.Addr, named int, now state.Time) S
 // spread like new ones.
 func (s *Service) chooseByCookie(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time, commit bool) {
 	named := int(sel.remembered)
-	if !cfg.takesBack(named, client, now) && (!cfg.Stubborn || !cfg.usable(named)) {
+	if !cfg.takesBack(named, client, now) && (!cfg.Stubborn || !cfg.usable(named) || cfg.isRelieved(&cfg.slots[named], now)) {
 		q := cfg.pickParamsFor(client, 0)
 		if q.Method == balance.Hash || q.Method == balance.Compat {
 			q.Method = balance.RoundRobin
@@ -79,5 +79,5 @@ func (s *Service) SuitsCookie(v *Server, named int, client netip.Addr, now state
 		return true
 	}
 	cfg := s.config.Load()
-	return !cfg.takesBack(named, inet.Canonical(client), now) && (!v.isTakenOut(now) || !cfg.serves(now))
+	return !cfg.takesBack(named, inet.Canonical(client), now) && !cfg.isInReserve(v, now) && (!v.isTakenOut(now) || !cfg.serves(now))
 }

@@ -12,13 +12,14 @@ import (
 // them. A mark or silence is no reason to: they are about new connections, and this one works.
 
 // IsLeaving reports whether v should lose its kept connections: it is down by its checks, in leave
-// or maint, disabled, or no longer configured. It takes no lock, so each request may ask.
+// or maint, disabled, a relieved backup, or no longer configured. It takes no lock, so each request
+// may ask.
 func (s *Service) IsLeaving(v *Server, now state.Time) bool { return s.config.Load().isLeaving(v, now) }
 
 func (cfg *serviceConfig) isLeaving(v *Server, now state.Time) bool {
 	slot, wanted := cfg.slot(v.index), v.operatorState()
 	return slot == nil || slot.server != v || !slot.usable ||
-		wanted == state.Leave || wanted == state.Maint || v.isDisabled(now) || cfg.isDown(v)
+		wanted == state.Leave || wanted == state.Maint || v.isDisabled(now) || cfg.isDown(v) || cfg.isRelieved(slot, now)
 }
 
 // MustLeave reports whether a client's next request needs another server than v: v is leaving, and

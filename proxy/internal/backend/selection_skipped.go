@@ -11,7 +11,7 @@ import (
 // Where a connect can show recovery, pen probes the server itself (see retrier), so that clients
 // need not. Only a silent server needs an occasional trial client.
 //
-// A server that is ready, unmarked, responsive and passing its health checks is never skipped.
+// A server that is ready, unmarked, responsive and passing its health checks is always available.
 // Otherwise the answer depends on the caller:
 //
 //	                                                  drain  leave  maint  disable  mark  silent  check failed
@@ -28,23 +28,33 @@ import (
 //	(4) except one client per silentTrialInterval, see maySend
 //
 // disable includes a time that an operator has set with blacklist. Failed checks do not count while
-// they are ignored because all servers are down, see isDown.
+// they are ignored because all servers are down, see isDown. Apart from all this, new clients skip
+// a server that is in reserve, see rank.
 
 // isSkipped reports whether new clients skip v.
 func (cfg *serviceConfig) isSkipped(v *Server, now state.Time) bool {
-	return v.isTakenOut(now) || cfg.hasFailed(v, now)
+	return cfg.isUnavailable(v, now) || cfg.isInReserve(v, now)
+}
+
+// isUnavailable reports whether new clients skip v whatever the other servers do.
+func (cfg *serviceConfig) isUnavailable(v *Server, now state.Time) bool {
+	return v.isTakenOut(now) || cfg.hasFailed(v, now) || cfg.hasUnknownRole(v)
 }
 
 // isSkippedBy is isSkipped for one client: a client with affinity to v still gets it while v is
-// draining or its mark is unconfirmed.
+// draining or a sticky backup, or its mark is unconfirmed.
 func (cfg *serviceConfig) isSkippedBy(sel *Selection, v *Server, now state.Time) bool {
 	switch {
+	case !sel.isReturning() || v.index < 0:
+		return cfg.isSkipped(v, now)
+	case cfg.hasUnknownRole(v), cfg.isRelieved(&cfg.slots[v.index], now), v.isUncheckedForAll() && cfg.isInReserve(v, now):
+		return true
 	case cfg.ignoresMark(sel, v, now):
 		return false
-	case sel.isReturning() && v.operatorState() == state.Drain && !v.isDisabled(now):
+	case v.operatorState() == state.Drain && !v.isDisabled(now):
 		return cfg.hasFailed(v, now)
 	}
-	return cfg.isSkipped(v, now)
+	return cfg.isUnavailable(v, now)
 }
 
 // ignoresMark reports whether a client tries its affinity server despite a mark, because this node
@@ -86,7 +96,7 @@ func (cfg *serviceConfig) allFailed(now state.Time) bool {
 	for i := range cfg.slots {
 		switch v := cfg.slots[i].server; {
 		case !cfg.slots[i].usable || cfg.mayBeTakenOut(v, now):
-		case !cfg.isSkipped(v, now):
+		case !cfg.isUnavailable(v, now):
 			return false
 		default:
 			failed = true

@@ -61,6 +61,8 @@ type Server struct {
 	watched atomic.Bool                // this node checks it, and the results count
 	answer  atomic.Int32               // result of this node's last check: notAsked, answered or noAnswer
 
+	firstCheck atomic.Pointer[firstCheck] // nil: it waits for none
+
 	lastFailure atomic.Pointer[serverFailure] // the last one; nil: none was seen here
 	failureLog  failureLog
 	transitions transitions

@@ -67,13 +67,13 @@ type Service struct {
 
 	// Every connection writes these, which must not evict what all loops read.
 	_              cacheLine
-	lastRoundRobin atomic.Int64 // what round robin chose last
-	current        atomic.Int32 // index of the server tried last
-	pending        atomic.Int64 // attempts under way
+	lastRoundRobin atomic.Int64  // what round robin chose last
+	turns          atomic.Uint64 // choices made by weighted round robin, or while servers were starting
+	current        atomic.Int32  // index of the server tried last
+	pending        atomic.Int64  // attempts under way
 	_              cacheLine
 
 	lastReturn   atomic.Int64  // state.Time of the latest return of any server, see presence
-	startingTurn atomic.Uint64 // choices made while servers were starting
 	unanswered   atomic.Int64  // connections, see AddUnanswered
 	gone         wait.Signal   // a server may be gone, see AwaitSuspects
 	toReset      wait.Signal   // see AwaitResets
@@ -102,9 +102,11 @@ type serviceConfig struct {
 	abuse         *serverSlot
 	algorithm     balance.Method
 	equalWeights  bool              // no server has a weight
+	hasBackups    bool              // some server is a backup
 	machines      *balance.Machines // of the servers, with `hash machine`
 	retriesFailed bool              // the retrier probes failed servers
 	check         *health.Check     // of all servers; nil: none
+	checksRole    bool              // check admits only the primary
 	verdicts      *verdicts
 }
 
@@ -115,6 +117,7 @@ type serverSlot struct {
 	soft, hard int
 	weight     int
 	prio       int
+	backup     state.Backup
 	acl        state.List
 	key        uint64
 }
@@ -176,13 +179,16 @@ func (s *Service) Configure(view *state.View, sv *state.Service, l *acl.Lists) {
 	s.affinity.Configure(sv)
 	cfg := &serviceConfig{Service: sv, acls: l, algorithm: balance.MethodOf(&sv.Settings), equalWeights: true, check: configureCheck(s.log, sv), verdicts: &s.verdicts}
 	cfg.retriesFailed = s.retrier != nil && sv.Engine() == state.EngineStreams && (!sv.Transparent || sv.Source.IsValid()) && sv.Health.Check != "none"
+	cfg.checksRole = cfg.check != nil && cfg.check.ChecksRole()
 	servers := s.existingServers(old)
 	marked := markOrigin{ambiguous: view.Level() < 3, now: s.reporter.clock.At(time.Now())}
+	s.uncheckReturning(cfg, old, marked.now)
 	duplicates := map[uint64]uint64{}
 	cfg.slots = make([]serverSlot, len(sv.Servers))
 	for i := range sv.Servers {
 		cfg.slots[i] = s.newSlot(servers, i, &sv.Servers[i], marked)
 		cfg.equalWeights = cfg.equalWeights && sv.Servers[i].Weight == 0
+		cfg.hasBackups = cfg.hasBackups || sv.Servers[i].Backup != state.BackupOff
 		// The same address in two slots is two servers, also for the hash.
 		key := cfg.slots[i].key
 		cfg.slots[i].key += duplicates[key]
@@ -193,6 +199,7 @@ func (s *Service) Configure(view *state.View, sv *state.Service, l *acl.Lists) {
 	}
 	cfg.emergency = s.specialSlot(servers, state.Emergency, sv.Emergency, marked)
 	cfg.abuse = s.specialSlot(servers, state.Abuse, sv.Abuse, marked)
+	s.uncheckNew(cfg, old)
 	s.config.Store(cfg)
 	s.updateAllDownPolicy()
 	s.syncTransitions(cfg, old)
@@ -257,7 +264,7 @@ func (s *Service) newSlot(existing map[serverKey]*Server, i int, srv *state.Serv
 	}
 	return serverSlot{
 		server: v, usable: srv.Usable(), soft: srv.Soft, hard: srv.Hard,
-		weight: srv.Weight, prio: srv.Prio, acl: srv.ACL, key: v.key(),
+		weight: srv.Weight, prio: srv.Prio, backup: srv.Backup, acl: srv.ACL, key: v.key(),
 	}
 }
 

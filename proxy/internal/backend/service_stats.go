@@ -19,13 +19,14 @@ type ServerStats struct {
 	Down     state.Down // since when it fails its health checks, and why
 	Silent   state.Down // since when it accepts but does not respond, and why
 	OutUntil state.Time // an operator has taken it out until then; 0: none has
-	Skipped  bool       // clients skip it now, for whatever reason
+	Skipped  bool       // clients skip it now, for any reason but its rank
 	Share    int        // percent of its share of new clients that it gets; less than 100 while it is starting slowly
 	Checks   uint64     // health checks and retrier probes by this node
 	WentDown uint64     // times that it went down while this node was serving
 	CameUp   uint64     // and came back
 
-	FailedProbes int // connects by checks and the retrier that have failed in a row
+	Unchecked    bool // it has to pass a health check before it is in service again
+	FailedProbes int  // connects by checks and the retrier that have failed in a row
 
 	FirstByte time.Duration // until the first byte of its answer, a running mean; 0: it has not answered
 
@@ -99,7 +100,8 @@ func (s *Service) SpecialStats() (emergency, abuse ServerStats) {
 
 func (cfg *serviceConfig) stats(slot *serverSlot, now state.Time) ServerStats {
 	st := slot.server.stats()
-	st.Skipped = cfg.isSkipped(slot.server, now) || cfg.isSilent(slot.server)
+	st.Skipped = cfg.isUnavailable(slot.server, now) || cfg.isSilent(slot.server)
+	st.Unchecked = cfg.check != nil && (slot.server.isUnchecked() || slot.server.isTakenOut(now) || !cfg.isChecked(slot))
 	st.Share = cfg.sharePercent(slot.server, now)
 	return st
 }

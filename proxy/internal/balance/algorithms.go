@@ -3,6 +3,7 @@
 package balance
 
 import (
+	"math/bits"
 	"net/netip"
 
 	"pen/state"
@@ -18,6 +19,7 @@ const (
 	Hash                     // weighted rendezvous
 	Weight
 	LeastConn
+	WeightedRoundRobin
 	Prio
 )
 
@@ -26,6 +28,8 @@ func MethodOf(s *state.Settings) Method {
 	switch {
 	case s.Prio:
 		return Prio
+	case s.TakesWeightedTurns():
+		return WeightedRoundRobin
 	case s.LeastConn:
 		return LeastConn
 	case s.Weight:
@@ -57,7 +61,7 @@ type Server struct {
 // available reports whether the server may be chosen now.
 func (c *Server) available() bool { return c.Usable && !c.Skipped }
 
-// weight returns the server's weight for hashing; 1 if equal is set.
+// weight returns the server's weight for hashing and weighted round robin; 1 if equal is set.
 func (c *Server) weight(equal bool) uint64 {
 	if equal {
 		return 1
@@ -71,16 +75,16 @@ type Params struct {
 	Client       netip.Addr // unmapped; invalid for clients on Unix sockets
 	Port         uint16     // of the client, if it is to be mixed into the hash; else 0
 	Last         int        // what round robin chose last
-	EqualWeights bool       // no server has a weight: the hash treats all alike
+	EqualWeights bool       // no server has a weight: all are treated alike
 	SharedPrio   bool       // servers of equal prio share the clients, as SRV records ask
 	Machines     *Machines  // the hash chooses among these; nil: among servers
 	Starting     bool       // some server may be in slow start (Held > 0)
-	Turn         uint64     // number of earlier choices; used only while Starting
+	Turn         uint64     // number of earlier choices; used while Starting, and by weighted round robin
 }
 
 // Excludes reports whether Pick never chooses a server of that weight.
 func (q *Params) Excludes(weight int) bool {
-	return weight == 0 && (q.Method == Weight || q.Method == Hash && !q.EqualWeights)
+	return weight == 0 && (q.Method == Weight || (q.Method == Hash || q.Method == WeightedRoundRobin) && !q.EqualWeights)
 }
 
 // Pick chooses among n candidates and returns an index, or state.None if none is available. It does
@@ -97,6 +101,8 @@ func Pick(q Params, n int, at func(int) Server) int {
 		return pickWeight(r, n, at)
 	case LeastConn:
 		return pickLeastConn(q.Last, r, n, at)
+	case WeightedRoundRobin:
+		return pickWeightedTurn(q.Turn, q.EqualWeights, n, at)
 	case Hash:
 		return pickHash(q, n, at)
 	case Compat:
@@ -177,4 +183,39 @@ func pickRoundRobin(last int, r slowStartFilter, n int, at func(int) Server) int
 		}
 	}
 	return state.None
+}
+
+// pickWeightedTurn returns the server that has the given turn. A cycle has as many turns as the sum
+// of the weights. The first server takes its share of them at even distances, as in Bresenham's line
+// algorithm; the second does the same with the turns that are left, and so on. So every cycle is
+// exact and free of bursts, and concurrent callers share nothing but a counter.
+func pickWeightedTurn(turn uint64, equal bool, n int, at func(int) Server) int {
+	share := func(i int) uint64 {
+		if c := at(i); c.available() {
+			return c.weight(equal) * c.steps()
+		}
+		return 0
+	}
+	var cycle uint64
+	for i := range n {
+		cycle += share(i)
+	}
+	if cycle == 0 {
+		return state.None
+	}
+	turn %= cycle
+	last := state.None
+	for i := range n {
+		weight := share(i)
+		if weight == 0 {
+			continue
+		}
+		hi, lo := bits.Mul64(turn, weight)
+		earlier, rest := bits.Div64(hi, lo, cycle)
+		if rest < weight {
+			return i
+		}
+		turn, cycle, last = turn-earlier-1, cycle-weight, i
+	}
+	return last // a server has failed meanwhile
 }

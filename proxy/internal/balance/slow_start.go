@@ -42,7 +42,7 @@ type slowStartFilter struct {
 }
 
 func newSlowStartFilter(q *Params, n int, at func(int) Server) (r slowStartFilter) {
-	if !q.Starting || q.Method == Hash {
+	if !q.Starting || q.Method == Hash || q.Method == WeightedRoundRobin {
 		return r
 	}
 	for i := range n {

@@ -1,0 +1,82 @@
+package backend
+
+import (
+	"time"
+
+	"pen/internal/health"
+	"pen/state"
+)
+
+// A server that is added or made ready while this node serves is unchecked until a check passes or
+// takes it down. It has the worst rank, so it gets clients only if no other server is available.
+// This is not replicated: a start, an upgrade or a takeover trusts the stored verdicts.
+//
+// If the check is for a role, a client at the wrong server is worse than a late one. Then every
+// server begins unchecked, on every node, and is unavailable; clients wait in the queue.
+
+// firstCheck is the check that an unchecked server waits for.
+type firstCheck struct {
+	after   time.Time // a check that began earlier may have met the server's previous process
+	drained bool      // the server was only draining, so it keeps its clients meanwhile
+}
+
+func (v *Server) isUnchecked() bool { return v.firstCheck.Load() != nil }
+
+// isUncheckedForAll reports whether v is unchecked, and closed even to the clients that it had.
+func (v *Server) isUncheckedForAll() bool {
+	first := v.firstCheck.Load()
+	return first != nil && !first.drained
+}
+
+// uncheckReturning makes the servers of old unchecked that cfg returns to service. Call it before
+// they get their new state, or clients could slip through.
+func (s *Service) uncheckReturning(cfg, old *serviceConfig, now state.Time) {
+	if old == nil || cfg.check == nil || s.prober == nil {
+		return
+	}
+	for i := range min(len(old.slots), len(cfg.Servers)) {
+		if v := old.slots[i].server; v.isTakenOut(now) && !cfg.Servers[i].IsTakenOut(now) {
+			v.firstCheck.Store(&firstCheck{after: time.Now(), drained: v.operatorState() == state.Drain && !v.isDisabled(now)})
+		}
+	}
+}
+
+// uncheckNew makes the servers unchecked that cfg adds. The first servers of a service are its
+// start, even if DNS or the cluster provides them late.
+func (s *Service) uncheckNew(cfg, old *serviceConfig) {
+	if cfg.check == nil || s.prober == nil {
+		return
+	}
+	running := old != nil && len(old.slots) > 0
+	rolesUnknown := cfg.checksRole && (!running || !old.checksRole)
+	for i := range cfg.slots {
+		if v := cfg.slots[i].server; rolesUnknown || running && (i >= len(old.slots) || old.slots[i].server != v) {
+			v.firstCheck.Store(&firstCheck{after: time.Now()})
+		}
+	}
+}
+
+// noteFirstCheck ends v's wait for its first check, if the result decides. Call it after the verdict
+// is recorded.
+func (s *Service) noteFirstCheck(v *Server, r health.Result) {
+	first := v.firstCheck.Load()
+	if first == nil || r.Began.Before(first.after) || r.Err != nil && v.down.Load() == nil {
+		return
+	}
+	if v.firstCheck.CompareAndSwap(first, nil) {
+		s.serveQueue(maxQueueScan)
+	}
+}
+
+// hasUnknownRole reports whether v must get no client because it may be a replica.
+func (cfg *serviceConfig) hasUnknownRole(v *Server) bool { return cfg.checksRole && v.isUnchecked() }
+
+// awaitsRole reports whether no server is available, but a pending check may yet find the primary.
+func (cfg *serviceConfig) awaitsRole(now state.Time) bool {
+	for i := 0; cfg.checksRole && i < len(cfg.slots); i++ {
+		if v := cfg.slots[i].server; cfg.slots[i].usable && v.isUnchecked() && v.down.Load() == nil && !v.isTakenOut(now) {
+			return !cfg.serves(now)
+		}
+	}
+	return false
+}

@@ -1,0 +1,105 @@
+package backend
+
+import (
+	"math"
+	"net/netip"
+
+	"pen/internal/base/inet"
+	"pen/proxy/internal/balance"
+	"pen/state"
+)
+
+// A rank orders servers by preference. New clients get only servers of the best rank that has an
+// available one; the others are in reserve. A full server is still available, so load alone never
+// reaches a backup. Ranks are compared at each choice, because marks expire without an event.
+type rank int64
+
+// The ranks, best first.
+const (
+	rankRegular   rank = 0
+	rankBackup    rank = 1 << 32 // plus the server's prio, a 32-bit number
+	rankEmergency rank = math.MaxInt64 - 1
+	rankUnchecked rank = math.MaxInt64 // see health_first_check.go
+)
+
+// configuredRank is the server's rank once it has been checked.
+func (slot *serverSlot) configuredRank() rank {
+	if slot.backup == state.BackupOff {
+		return rankRegular
+	}
+	return rankBackup + rank(slot.prio)
+}
+
+func (slot *serverSlot) rank() rank {
+	if slot.server.isUnchecked() {
+		return rankUnchecked
+	}
+	return slot.configuredRank()
+}
+
+// activeRank returns the rank that gets new clients. Usually the first slot decides.
+func (cfg *serviceConfig) activeRank(now state.Time) rank {
+	best := rankUnchecked
+	for i := 0; i < len(cfg.slots) && best != rankRegular; i++ {
+		slot := &cfg.slots[i]
+		if r := slot.rank(); r < best && slot.usable && !cfg.excludes(slot) && !cfg.isUnavailable(slot.server, now) {
+			best = r
+		}
+	}
+	if best == rankUnchecked && cfg.hasEmergency(now) {
+		return rankEmergency
+	}
+	return best
+}
+
+// excludes reports whether the method never chooses the server, because its weight is 0.
+func (cfg *serviceConfig) excludes(slot *serverSlot) bool {
+	method := balance.Params{Method: cfg.algorithm, EqualWeights: cfg.equalWeights}
+	return method.Excludes(slot.weight)
+}
+
+// isInReserve reports whether a server of a better rank than v's is available.
+func (cfg *serviceConfig) isInReserve(v *Server, now state.Time) bool {
+	if !cfg.usable(v.index) {
+		return false
+	}
+	r := cfg.slots[v.index].rank()
+	return r != rankRegular && r > cfg.activeRank(now)
+}
+
+// isRelieved reports whether the server is a backup whose clients return to a better server.
+func (cfg *serviceConfig) isRelieved(slot *serverSlot, now state.Time) bool {
+	return slot.backup == state.BackupOn && slot.configuredRank() > cfg.activeRank(now)
+}
+
+// failsOverByMethod reports whether the method replaces an unavailable server. Otherwise the next
+// slot does, which would give all those clients to the first backup, or to a canary.
+func (cfg *serviceConfig) failsOverByMethod() bool {
+	return cfg.hasBackups || cfg.algorithm == balance.WeightedRoundRobin
+}
+
+// needsNewChoice reports whether a client of server known is balanced like a new one.
+func (cfg *serviceConfig) needsNewChoice(known int, client netip.Addr, now state.Time) bool {
+	if cfg.Stubborn {
+		return cfg.isRelieved(&cfg.slots[known], now)
+	}
+	return cfg.failsOverByMethod() && !cfg.takesBack(known, client, now)
+}
+
+// enterNextRank starts a new round if the server just tried was the last of its rank: the round so
+// far has passed over the reserve.
+func (s *Service) enterNextRank(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) {
+	if sel.tries == 0 || sel.tries == math.MaxUint8 || sel.stage == exhausted || cfg.Stubborn || !cfg.usable(int(sel.index)) {
+		return
+	}
+	if cfg.activeRank(now) > cfg.slots[sel.index].rank() && cfg.isUnavailable(cfg.slots[sel.index].server, now) && cfg.serves(now) {
+		s.chooseAgain(cfg, sel, client, now)
+	}
+}
+
+// chooseAgain starts a selection over, if the method finds a server.
+func (s *Service) chooseAgain(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) {
+	if i := s.pickServer(cfg, cfg.pickParamsFor(inet.Canonical(client), 0), now, true); i != state.None {
+		sel.index, sel.stage, sel.origin = int16(i), chosen, byMethod
+	}
+}
