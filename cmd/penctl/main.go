@@ -51,14 +51,15 @@ Common queries: events, events -f, client ADDRESS, connections, servers, service
 config, acl N. top shows problems, servers and events, every two seconds.
 
 After a server command, wait SECONDS waits until the server has no connections
-left: penctl ADDRESS server 1 state drain wait 600
+left: penctl ADDRESS server 1 state maint wait 600
+After state ready or enable, it waits until the server has passed a health check.
 After cluster drain NODE, it waits until that node can be switched off.
 
 doctor finds problems and shows how to fix them. bugreport [FILE [LOG...]] packs its
 output, the settings and the log into a file, without secrets.
 
-Exit status: 0 done, 1 refused by pen, 2 pen not reached or wrong usage, 3 connections
-are left after the wait, 4 doctor has found a problem.
+Exit status: 0 done, 1 refused by pen, 2 pen not reached or wrong usage, 3 the time
+of a wait is up, 4 doctor has found a problem.
 `
 
 // defaultAddress is where the packages and the systemd unit have the control port.
@@ -141,6 +142,7 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 	case !ok:
 		return refused
 	case r.wait > 0:
+		io.WriteString(stderr, r.waitWarning)
 		err = r.await(ctx, stdout)
 	}
 	switch {
@@ -163,6 +165,8 @@ type request struct {
 	follow bool          // go on with new events
 	wait   time.Duration // until poll says done; 0: not at all
 	poll   func(context.Context) (progress, error)
+
+	waitWarning string // printed before the wait
 }
 
 func parse(args []string, preset string) (*request, error) {

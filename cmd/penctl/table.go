@@ -153,13 +153,13 @@ func serverTable(w io.Writer, reply object, now time.Time) bool {
 		return false
 	}
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	columns := []string{"SERVICE", "SERVER", "NAME", "ADDRESS", "STATE", "CONN", "MAX", "WEIGHT", "PRIO", "FIRST BYTE", "SENT", "RECEIVED"}
+	columns := []string{"SERVICE", "SERVER", "NAME", "ADDRESS", "STATE", "CONN", "MAX", "WEIGHT", "PRIO", "BACKUP", "FIRST BYTE", "SENT", "RECEIVED"}
 	columns = slices.DeleteFunc(columns, func(c string) bool { // drop unused columns
 		key := strings.ToLower(c)
 		if c == "FIRST BYTE" {
 			key = "first_byte_ms"
 		}
-		return slices.Contains([]string{"service", "name", "max", "weight", "prio", "first_byte_ms"}, key) &&
+		return slices.Contains([]string{"service", "name", "max", "weight", "prio", "backup", "first_byte_ms"}, key) &&
 			!slices.ContainsFunc(servers, func(s object) bool { return s[key] != nil && s[key] != int64(0) })
 	})
 	fmt.Fprintln(t, strings.Join(columns, "\t"))
@@ -210,11 +210,14 @@ func limit(s object) string {
 }
 
 // serverState says how a server is.
-func serverState(s object, now time.Time) string {
+func serverState(s object, now time.Time) string { return conditionOf(s).Text(now) }
+
+// conditionOf reads the condition in a server's line.
+func conditionOf(s object) facts.Condition {
 	word := func(key string) string { w, _ := s[key].(string); return w }
 	share, _ := s["share"].(int64)
 	since, _ := s["since"].(int64)
-	c := facts.Condition{State: text(s["state"]), Share: int(share), Seconds: since, Why: word("why"), Host: word("host"), By: word("by")}
+	c := facts.Condition{State: text(s["state"]), Share: int(share), Unchecked: s["check"] == "pending", Seconds: since, Why: word("why"), Host: word("host"), By: word("by")}
 	c.Replica = c.State == "failed" && health.WrongRole(strings.ReplaceAll(c.Why, "_", " "))
 	if until, err := time.Parse(time.RFC3339, word("until")); err == nil {
 		c.Until = &until
@@ -222,7 +225,7 @@ func serverState(s object, now time.Time) string {
 	if c.State == "unused" && c.Why == "" {
 		c.Why = missing(s)
 	}
-	return c.Text(now)
+	return c
 }
 
 // missing says why a server without a host name is unusable.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,6 +21,8 @@ const (
 	pollEvery  = time.Second
 	printEvery = 10 * time.Second
 )
+
+const drainWarning = "warning: remembered clients and cookies can still return to a draining server; use state maint before you stop it\n"
 
 // cutWaitArgs removes `wait SECONDS` from the end of a server command or of `cluster drain`. penctl
 // does the waiting, because the node may exit meanwhile; giving up undoes nothing.
@@ -37,7 +40,14 @@ func (r *request) cutWaitArgs() error {
 		if words[0] == "cluster" {
 			query = query[2:]
 		}
-		r.poll = func(ctx context.Context) (progress, error) { return r.serverProgress(ctx, query) }
+		judge := connectionsLeft
+		switch change := about[subject:]; { // no server may have one of these words as its name
+		case slices.Contains(change, "ready"), slices.Contains(change, "enable"):
+			judge = serverHealth
+		case slices.Contains(change, "drain"):
+			r.waitWarning = drainWarning
+		}
+		r.poll = func(ctx context.Context) (progress, error) { return r.serverProgress(ctx, query, judge) }
 	case len(about) > 3 && about[0] == "cluster" && about[1] == "drain":
 		subject = 3
 		r.poll = func(ctx context.Context) (progress, error) { return r.nodeProgress(ctx, about[2]) }
@@ -69,24 +79,36 @@ type progress struct {
 	json object
 }
 
-var connsPattern = regexp.MustCompile(`^\d+ addr .* conn (\d+) `)
-
-// serverProgress asks how many connections a server has.
-func (r *request) serverProgress(ctx context.Context, query []string) (progress, error) {
+// serverProgress asks for a server's line, and lets judge say how far the wait has come.
+func (r *request) serverProgress(ctx context.Context, query []string, judge func(server object) progress) (progress, error) {
 	reply, err := r.Ask(ctx, query...)
 	if err != nil {
 		return progress{}, err
 	}
-	m := connsPattern.FindSubmatch(reply)
-	if m == nil {
+	line, note, _ := strings.Cut(strings.TrimSpace(string(reply)), "\n")
+	parsed, _ := toJSON([]string{"servers"}, line+"\n").(object)
+	servers, _ := parsed["servers"].([]object)
+	if len(servers) != 1 || servers[0]["conn"] == nil {
 		return progress{}, errors.New(strings.TrimSpace(string(reply)))
 	}
 	// Only the holder's count is complete.
-	if _, note, _ := strings.Cut(strings.TrimSpace(string(reply)), "\n"); note != "" && (strings.Contains(note, "\n") || !strings.HasSuffix(note, ", which holds the address")) {
+	if note != "" && (strings.Contains(note, "\n") || !strings.HasSuffix(note, ", which holds the address")) {
 		return progress{}, fmt.Errorf("the number of connections is not known: %s", note)
 	}
-	left, err := strconv.Atoi(string(m[1]))
-	return progress{left == 0, fmt.Sprintf("%d connections left", left), object{"connections": left}}, err
+	return judge(servers[0]), nil
+}
+
+// connectionsLeft is done when the server has no connection.
+func connectionsLeft(server object) progress {
+	left := count(server["conn"])
+	return progress{left == 0, fmt.Sprintf("%d connections left", left), object{"connections": left}}
+}
+
+// serverHealth is done when the server is up and checked, or is a healthy replica.
+func serverHealth(server object) progress {
+	c := conditionOf(server)
+	healthy := c.GetsClients() && !c.Unchecked || c.Replica
+	return progress{healthy, c.Text(time.Now()), object{"healthy": healthy, "state": c.State, "connections": count(server["conn"])}}
 }
 
 // nodeProgress asks whether a node can be switched off.
