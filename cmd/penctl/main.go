@@ -111,6 +111,13 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 		return r.followEvents(ctx, stdout, stderr)
 	case r.words[0] == "doctor" && len(r.words) == 1:
 		return r.doctor(ctx, stdout, stderr)
+	case r.streams("backup"):
+		return r.printBackup(ctx, stdout, stderr)
+	case r.streams("restore"):
+		if err := r.readBackup(); err != nil {
+			fmt.Fprintln(stderr, "penctl:", err)
+			return unreachable
+		}
 	case r.words[0] == "bugreport":
 		return r.bugReport(ctx, r.words[1:], stdout, stderr)
 	case r.words[0] == "top" && len(r.words) > 1:

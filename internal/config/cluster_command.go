@@ -54,6 +54,7 @@ var clusterKeyword = Keyword{
 		"with rehearse: move the addresses to NODE and back, and measure the gap; with check, only print the plan",
 		"with backup FILE: save the settings; add clients to include the remembered clients",
 		"with restore FILE: restore a backup; add force to accept one of another cluster",
+		"with backup - or restore -: use penctl's standard output or input; only for root or pen's user on a Unix socket under Linux",
 	},
 	check: clusterCheck,
 }

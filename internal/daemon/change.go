@@ -72,19 +72,22 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 func (d *daemon) checkChange(ctx context.Context, c state.Command) (state.Command, error) {
 	d.change.Lock()
 	defer d.change.Unlock()
-	before := d.state.View()
-	c, err := d.committer.withLevel(c)
-	if err != nil {
-		return c, err
-	}
-	view, err := before.Preview(c)
-	if err != nil {
-		return c, err
-	}
-	if err := d.process(ctx, before).Command(view); err != nil || !d.hasListeners() {
+	c, view, err := d.previewChange(ctx, d.state.View(), c)
+	if err != nil || !d.hasListeners() {
 		return c, err
 	}
 	return c, d.proxy.Prepare(view)
+}
+
+// previewChange returns a command as it would be committed, and the validated settings after it.
+func (d *daemon) previewChange(ctx context.Context, before *state.View, c state.Command) (_ state.Command, after *state.View, err error) {
+	if c, err = d.committer.withLevel(c); err != nil {
+		return c, nil, err
+	}
+	if after, err = before.Preview(c); err != nil {
+		return c, nil, err
+	}
+	return c, after, d.process(ctx, before).Command(after)
 }
 
 // withTimestamp appends this node's wall-clock time, if the state level supports that.

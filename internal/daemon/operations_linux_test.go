@@ -199,6 +199,7 @@ var commandRows = []commandRow{
 	},
 	{do: "close 0", want: "Forcibly closing connection 0"},
 	{do: "connections close client 127.0.0.9", want: "closed 0"},
+	{do: "reload check", want: "no difference"},
 	{do: "reload", ask: "diff", want: "no difference"},
 	{before: "access_log $DIR/c.log", do: "reopen", check: exists("$DIR/c.log")},
 	{before: "web_stats $DIR/c.html", do: "status", check: exists("$DIR/c.html")},

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -92,6 +93,8 @@ func TestKeywordsByClusterState(t *testing.T) {
 	}
 }
 
+var changeLine = regexp.MustCompile(`(?m)^[-+] .*`)
+
 func (w *world) tryKeyword(row keywordRow) {
 	k := config.Lookup(keywordOf(row.add))
 	shared, settable := k.Kind == config.KindReplicated, !k.StartOnly && !row.fileOnly
@@ -111,7 +114,7 @@ func (w *world) tryKeyword(row keywordRow) {
 		return
 	}
 	// apply runs a command, after which the line now is in force instead of the line was.
-	apply := func(command, was, now string) {
+	apply := func(command, was, now string) string {
 		reply, forced := w.try(command)
 		got := w.inForce()
 		switch {
@@ -128,8 +131,13 @@ func (w *world) tryKeyword(row keywordRow) {
 				})
 			})
 		}
+		return reply
 	}
-	apply("reload", "", row.add)
+	preview := w.ask("reload check") // if it changed anything, the reload would report less
+	reply := apply("reload", "", row.add)
+	if !strings.HasSuffix(preview, "nothing was done\n") || !slices.Equal(changeLine.FindAllString(preview, -1), changeLine.FindAllString(reply, -1)) {
+		w.t.Errorf("%s: reload check replies %q, and reload %q", row.add, preview, reply)
+	}
 	w.writeFile(row.with, row.change)
 	apply("reload", row.add, row.change)
 	w.writeFile(row.with)

@@ -24,24 +24,19 @@ import (
 // reload.Ops says what becomes of a shared setting. Local settings are not in the state: for them the
 // file always wins, as at a start.
 func (d *daemon) Reload(ctx context.Context, by string, forced bool) (reply []string, err error) {
-	file := d.local.Load().File
-	if file == "" {
-		return nil, errors.New("there is no file to read again: start with -F FILE")
-	}
 	d.reloadMu.Lock()
 	defer d.reloadMu.Unlock()
-	statements, err := config.ParseFile(file)
+	file, err := d.readAgain(ctx)
 	if err != nil {
 		return nil, err
 	}
-	d.hooks.catchUp(ctx)
 	before, local := d.state.View(), d.local.Load()
-	notes, err := d.applyFile(ctx, by, d.file.line.WithoutOverridden(statements), forced)
+	notes, err := d.applyFile(ctx, by, file, forced)
 	if err != nil {
 		return nil, err
 	}
 	changes := append(config.Differences(before, d.state.View()), config.LocalDifferences(local, d.local.Load())...)
-	facts := []any{"file", file, "by", by, "changes", len(changes)}
+	facts := []any{"file", local.File, "by", by, "changes", len(changes)}
 	if len(changes) > 0 {
 		facts = append(facts, "what", strings.Join(commands.ChangeLines(changes, commands.MaxLoggedChanges), "; "))
 	}
@@ -49,24 +44,47 @@ func (d *daemon) Reload(ctx context.Context, by string, forced bool) (reply []st
 	return append(commands.ChangeLines(changes, commands.MaxReportedChanges), notes...), nil
 }
 
+// readAgain reads and plans the file, and applies nothing. reloadOps fills in the rest of the result.
+// The caller holds reloadMu.
+func (d *daemon) readAgain(ctx context.Context) (file reload.Input, err error) {
+	name := d.local.Load().File
+	if name == "" {
+		return file, errors.New("there is no file to read again: start with -F FILE")
+	}
+	statements, err := config.ParseFile(name)
+	if err != nil {
+		return file, err
+	}
+	d.hooks.catchUp(ctx)
+	file.Line, file.Statements = d.file.line, d.file.line.WithoutOverridden(statements)
+	file.Planner = d.file.planner(resolveOnce(config.SystemResolver))
+	if file.Plan, err = file.Planner.Plan(ctx, file.Line.With(file.Statements)); err != nil {
+		return file, err
+	}
+	if err := unresolvedIn(file.Statements, file.Plan.Unresolved); err != nil {
+		return file, err
+	}
+	if file.Complete, err = d.withSavedDefaults(file.Statements); err != nil {
+		return file, err
+	}
+	return file, d.hooks.reloading(&file.Plan.Local)
+}
+
+// reloadOps returns the operations that merge a file into the state now.
+func (d *daemon) reloadOps(ctx context.Context, file reload.Input, now reload.State) ([]state.Op, error) {
+	file.State, file.Local, file.Now = now, *d.local.Load(), d.clock.At(time.Now()).Time()
+	file.Check = d.process(ctx, now.View).Reload
+	return reload.Ops(ctx, file)
+}
+
 // applyFile applies the statements of a file as one command, then reloads certificates, cluster
 // settings and ports. The notes say what stays unchanged.
-func (d *daemon) applyFile(ctx context.Context, by string, statements []config.Statement, forced bool) (notes []string, err error) {
-	fresh := d.file.planner(resolveOnce(config.SystemResolver))
-	plan, err := fresh.Plan(ctx, d.file.line.With(statements))
-	if err != nil {
-		return nil, err
-	}
-	if err := unresolvedIn(statements, plan.Unresolved); err != nil {
-		return nil, err
-	}
-	if err := d.hooks.reloading(&plan.Local); err != nil {
-		return nil, err
-	}
+func (d *daemon) applyFile(ctx context.Context, by string, file reload.Input, forced bool) (notes []string, err error) {
+	plan := file.Plan
 	// A new server is checked as soon as it is in the state, and needs its password by then.
 	d.proxy.AllowPasswords(slices.Concat(d.local.Load().PasswordUses, plan.Local.PasswordUses))
 	before := d.state.View()
-	unmerged, err := d.mergeFile(ctx, by, fresh, plan, statements, forced)
+	unmerged, err := d.mergeFile(ctx, by, file, forced)
 	if err != nil {
 		return nil, err
 	}
@@ -117,21 +135,15 @@ const maxMergeTries = 10
 
 // mergeFile proposes the changes that a file asks for, see Reload. After that, a reload of the same
 // file on another node changes nothing.
-func (d *daemon) mergeFile(ctx context.Context, by string, fresh config.Planner, plan *config.Plan, statements []config.Statement, forced bool) (notes []string, err error) {
-	complete, err := d.withSavedDefaults(statements)
-	if err != nil {
-		return nil, err
-	}
+func (d *daemon) mergeFile(ctx context.Context, by string, file reload.Input, forced bool) (notes []string, err error) {
+	plan := file.Plan
 	for range maxMergeTries {
 		now := d.file.now()
-		ops, err := reload.Ops(ctx, reload.Input{
-			State: now, Local: *d.local.Load(), Line: d.file.line, Now: d.clock.At(time.Now()).Time(),
-			Planner: fresh, Plan: plan, Statements: statements, Complete: complete, Check: d.process(ctx, now.View).Reload,
-		})
+		ops, err := d.reloadOps(ctx, file, now)
 		if err != nil {
 			return nil, err
 		}
-		differs, local := slices.ContainsFunc(ops, changesSettings), d.applyReload(plan, complete)
+		differs, local := slices.ContainsFunc(ops, changesSettings), d.applyReload(plan, file.Complete)
 		if d.hooks.reloadsAlone(plan, differs) {
 			if differs {
 				notes = []string{"no quorum: only this node's own keywords were reloaded; the shared settings stay as they are"}

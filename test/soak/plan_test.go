@@ -69,6 +69,7 @@ type plan struct {
 	seed                       uint64
 	tls, reuse, cookie, routes bool
 	roundRobin, oneLoop, queue bool
+	weighted, backup           bool
 	max, hard                  int
 	responseTimeout            time.Duration
 	dialings                   []dialing // at the start, and after each reload
@@ -112,6 +113,7 @@ func newPlan(seed uint64) *plan {
 		seed: seed, tls: oneIn(3), reuse: !oneIn(4), cookie: oneIn(3), routes: oneIn(3),
 		roundRobin: oneIn(2), oneLoop: oneIn(3), max: pick(r, 0, 0, 1, 2, 4),
 	}
+	p.weighted, p.backup = seed%3 == 0, seed%7 == 0
 	if p.max > 0 {
 		p.queue, p.hard = !oneIn(5), pick(r, 0, 0, p.max+2)
 	}
@@ -249,6 +251,8 @@ func (p *plan) config(b rig.Block, d dialing) string {
 			host, port, _ := strings.Cut(serverAddr(b, service*serversPerService+i), ":")
 			line(true, "server %d address %s port %s max %d hard %d", i, host, port, p.max, p.hard)
 		}
+		line(p.weighted, "weighted_roundrobin\nserver 0 weight 1\nserver 1 weight 3")
+		line(p.backup, "server 0 backup")
 	}
 	return text.String()
 }

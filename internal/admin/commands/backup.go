@@ -1,10 +1,12 @@
 package commands
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -94,11 +96,16 @@ func readBackup(b []byte) (h backupHead, v *state.View, err error) {
 	return h, m.View(), nil
 }
 
+// backupStream is the name of a backup that passes through the control connection.
+const backupStream = "-"
+
 // backupPath resolves the name of a backup: a relative name is inside data_dir.
-func (h *Handler) backupPath(name string) (string, error) {
-	dir := h.Local().DataDir
+func (h *Handler) backupPath(r request) (string, error) {
+	name, dir := r.arg(0), h.Local().DataDir
 	switch {
-	case filepath.IsAbs(name):
+	case name == backupStream && r.input == nil:
+		return "", errors.New("a backup contains keys, so - works only for root or pen's user on a Unix socket under Linux; name a file instead")
+	case name == backupStream, filepath.IsAbs(name):
 		return name, nil
 	case dir == "":
 		return "", fmt.Errorf("%s: without a data_dir the whole path is needed", name)
@@ -109,7 +116,7 @@ func (h *Handler) backupPath(name string) (string, error) {
 }
 
 func (h *Handler) backup(_ context.Context, r request) error {
-	path, err := h.backupPath(r.arg(0))
+	path, err := h.backupPath(r)
 	if err != nil {
 		return replyError(r.w, err)
 	}
@@ -127,6 +134,10 @@ func (h *Handler) backup(_ context.Context, r request) error {
 		defer snap.Release()
 		head.Index, write = snap.Index(), snap.WriteTo
 	}
+	if path == backupStream {
+		h.Log.Info("backup", "file", path, "clients", head.Clients, "by", r.by)
+		return sendBackup(r.w, head, write)
+	}
 	if err := cmp.Or(h.notInDataDir(path), checkReplaceable(path)); err != nil {
 		return replyError(r.w, fmt.Errorf("backup: %w", err))
 	}
@@ -139,6 +150,15 @@ func (h *Handler) backup(_ context.Context, r request) error {
 	}
 	fmt.Fprintf(r.w, "%s of %s after %d changes are in %s\n", what, head.origin(), head.Index, path)
 	h.Log.Info("backup", "file", path, "clients", head.Clients, "by", r.by)
+	return nil
+}
+
+// sendBackup writes a backup as one line of base64, because a NUL byte would end the reply.
+func sendBackup(w *bufio.Writer, head backupHead, write func(io.Writer) (int64, error)) error {
+	text := base64.NewEncoder(base64.StdEncoding, w)
+	if err := cmp.Or(writeBackup(text, head, write), text.Close(), w.WriteByte('\n')); err != nil {
+		return replyError(w, fmt.Errorf("backup: %w", err))
+	}
 	return nil
 }
 

@@ -45,6 +45,8 @@ type Daemon interface {
 	// Reload and Include apply a file. The lines that Reload returns are for the requester.
 	Reload(ctx context.Context, by string, forced bool) (reply []string, err error)
 	Include(ctx context.Context, by, file string, forced bool) error
+	// CheckReload returns what Reload would change, or why it would fail. It changes nothing.
+	CheckReload(ctx context.Context, forced bool) (reply []string, err error)
 	// Revert resets the settings to those of a file and returns the differences. With check it
 	// changes nothing.
 	Revert(ctx context.Context, by string, file *state.View, check, forced bool) ([]config.Difference, error)
@@ -155,9 +157,10 @@ type request struct {
 	*config.Statement
 	by        string
 	w         *bufio.Writer
-	force     bool // it was prefixed with `cluster force`
-	forwarded bool // it comes from another node, see forwardToHolder
-	ownOnly   bool // that node asks the others itself, see askDraining
+	input     io.Reader // see control.Input; may be nil
+	force     bool      // it was prefixed with `cluster force`
+	forwarded bool      // it comes from another node, see forwardToHolder
+	ownOnly   bool      // that node asks the others itself, see askDraining
 
 	// service is the service that the request is about, if any. It may have been removed since.
 	service *state.Service
@@ -267,7 +270,7 @@ func (h *Handler) Handle(ctx context.Context, from control.Peer, line string, w 
 	}
 	b := bufio.NewWriterSize(w, 16<<10)
 	defer func() { _ = b.Flush() }() // the peer may have gone
-	r := request{Statement: s, by: "control " + cmp.Or(from.Name, from.String()), w: b, force: force}
+	r := request{Statement: s, by: "control " + cmp.Or(from.Name, from.String()), w: b, input: control.Input(w), force: force}
 	err := h.authorize(from, r)
 	if err == nil {
 		err = h.execute(ctx, r)

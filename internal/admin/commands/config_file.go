@@ -12,10 +12,13 @@ import (
 // The commands that read or write the configuration file.
 
 func (h *Handler) reload(ctx context.Context, r request) error {
-	if err := h.ReopenLogs(ctx); err != nil {
-		return replyError(r.w, err)
+	var reply []string
+	var err error
+	if r.arg(0) == "check" {
+		reply, err = h.CheckReload(ctx, r.force)
+	} else if err = h.ReopenLogs(ctx); err == nil {
+		reply, err = h.Reload(ctx, r.by, r.force)
 	}
-	reply, err := h.Reload(ctx, r.by, r.force)
 	if err != nil {
 		return replyError(r.w, err)
 	}

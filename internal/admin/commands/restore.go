@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"os"
 	"slices"
@@ -18,7 +19,7 @@ import (
 )
 
 func (h *Handler) restore(ctx context.Context, r request) error {
-	path, err := h.backupPath(r.arg(0))
+	path, err := h.backupPath(r)
 	if err != nil {
 		return replyError(r.w, err)
 	}
@@ -37,7 +38,14 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	if n, all := h.restorer.progress(); n < all {
 		return "", fmt.Errorf("%w: %d of %d", errRestoring, n, all)
 	}
-	b, err := readFile(path)
+	var b []byte
+	var err error
+	if path == backupStream {
+		path = "standard input"
+		b, err = io.ReadAll(io.LimitReader(r.input, backupMax)) // a longer one fails its checksum
+	} else {
+		b, err = readFile(path)
+	}
 	if err != nil {
 		return "", err
 	}

@@ -31,6 +31,8 @@ type Client struct {
 	Timeout time.Duration
 	// Token signs each command; empty: none.
 	Token string
+	// Input, if not nil, follows the command on a Unix socket; see the function Input.
+	Input []byte
 }
 
 // Ask sends one command, the words with spaces between them, and returns the
@@ -100,6 +102,7 @@ func (c Client) confirm(ctx context.Context) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	c.Input = nil
 	var pid bytes.Buffer
 	if got, err := c.exchange(conn, "pid", &pid); err != nil || got.complete || pid.Len() == 0 {
 		return errReplyIncomplete
@@ -166,6 +169,7 @@ func (c Client) exchange(conn net.Conn, line string, w io.Writer) (got reply, er
 	if _, err := conn.Write(append([]byte(line), endMarker)); err != nil {
 		return got, fmt.Errorf("send command: %w", err)
 	}
+	sendInput(conn, c.Input)
 	buf := make([]byte, chunkSize)
 	first := true
 	for {

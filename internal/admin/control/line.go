@@ -22,7 +22,7 @@ var (
 )
 
 // readLine reads one command. It ends at the first CR, LF or NUL, or at the end of the stream; the
-// rest is ignored. The original did a single read and needed no terminator, so some scripts send
+// rest is input. The original did a single read and needed no terminator, so some scripts send
 // none and wait for the answer. At the timeout, what has arrived is therefore the command, unless
 // data arrived within quietTime and more may follow.
 func readLine(c net.Conn) (command, error) {
@@ -38,7 +38,7 @@ func readLine(c net.Conn) (command, error) {
 	for {
 		m, err := c.Read(buf[n:])
 		if i := slices.IndexFunc(buf[n:n+m], isLineEnd); i >= 0 {
-			return command{string(buf[:n+i]), buf[n+i] == endMarker}, nil
+			return command{string(buf[:n+i]), buf[n+i] == endMarker, buf[n+i+1 : n+m]}, nil
 		}
 		if m > 0 {
 			n, last = n+m, time.Now()
@@ -67,6 +67,7 @@ type command struct {
 	// wantsMarker is set if the line ended with endMarker: the peer wants the reply to end with it
 	// too.
 	wantsMarker bool
+	rest        []byte // what was read beyond the terminator
 }
 
 // endMarker ends a command, and then its reply as well. Without it, a complete reply would look the

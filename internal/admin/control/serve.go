@@ -60,7 +60,7 @@ func (s *Server) answer(ctx context.Context, c net.Conn, from Peer, line command
 	ctx, cancel := context.WithTimeout(ctx, handlerTimeout)
 	defer cancel()
 	out := bufio.NewWriterSize(&writer{conn: c, broken: cancel}, chunkSize)
-	s.handle(ctx, from, line.text, out)
+	s.handle(ctx, from, line.text, withInput(out, c, from, line))
 	if line.wantsMarker {
 		_ = out.WriteByte(endMarker) // Flush has the error
 	}

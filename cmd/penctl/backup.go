@@ -1,0 +1,60 @@
+package main
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"pen/internal/admin/control"
+)
+
+// maxBackup is the size in bytes of the largest backup that pen restores.
+const maxBackup = 1 << 30
+
+// streams reports whether the command is `cluster backup -` or `cluster restore -`, as verb says.
+func (r *request) streams(verb string) bool {
+	line := strings.Join(strings.Fields(strings.Join(r.words, " ")), " ") + " "
+	return strings.HasPrefix(strings.TrimPrefix(line, "cluster force "), "cluster "+verb+" - ")
+}
+
+// printBackup writes a whole backup to stdout, or nothing. It returns the exit status.
+func (r *request) printBackup(ctx context.Context, stdout, stderr io.Writer) int {
+	if isTerminal(stdout) {
+		fmt.Fprintln(stderr, "penctl: a backup is binary; redirect it to a file")
+		return unreachable
+	}
+	reply, err := r.Ask(ctx, r.words...)
+	if err != nil {
+		fmt.Fprintln(stderr, err)
+		return unreachable
+	}
+	if control.Refused(reply) {
+		fmt.Fprintf(stderr, "%s", reply)
+		return refused
+	}
+	backup, err := base64.StdEncoding.AppendDecode(nil, reply)
+	if err != nil || len(backup) == 0 {
+		fmt.Fprintf(stderr, "%spenctl: this pen is too old to send a backup; name a file instead\n", reply)
+		return refused
+	}
+	if _, err := stdout.Write(backup); err != nil {
+		fmt.Fprintln(stderr, "penctl:", err)
+		return unreachable
+	}
+	return done
+}
+
+// readBackup reads the backup to restore from standard input.
+func (r *request) readBackup() (err error) {
+	if isTerminal(os.Stdin) {
+		return errors.New("cluster restore - reads a backup from standard input; redirect it from a file")
+	}
+	if r.Input, err = io.ReadAll(io.LimitReader(os.Stdin, maxBackup+1)); len(r.Input) > maxBackup {
+		return fmt.Errorf("the backup is larger than %d bytes", maxBackup)
+	}
+	return err
+}

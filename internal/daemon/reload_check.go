@@ -1,0 +1,53 @@
+package daemon
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"pen/internal/admin/commands"
+	"pen/internal/config"
+	"pen/state"
+)
+
+// CheckReload returns what Reload would change, or why it would fail. It opens no port, since
+// clients could connect to it.
+func (d *daemon) CheckReload(ctx context.Context, forced bool) (reply []string, err error) {
+	d.reloadMu.Lock()
+	defer d.reloadMu.Unlock()
+	file, err := d.readAgain(ctx)
+	if err != nil {
+		return nil, err
+	}
+	now := d.file.now()
+	ops, err := d.reloadOps(ctx, file, now)
+	if err != nil {
+		return nil, err
+	}
+	_, after, err := d.previewChange(ctx, now.View, state.Command{Time: d.clock.At(time.Now()), Ops: ops})
+	if err != nil {
+		return nil, err
+	}
+	local, want := d.local.Load(), &file.Plan.Local
+	next := *local
+	d.applyReload(file.Plan, file.Complete)(&next)
+	next.Membership, next.Tracking = mergedMembership(next.Membership, want.Membership), want.Tracking
+
+	changes := append(config.Differences(now.View, after), config.LocalDifferences(local, &next)...)
+	reply = append(commands.ChangeLines(changes, len(changes)), overruledByOptions(d.file.line, &d.lastLocal, want)...)
+	words := append(next.NeedsRestart(want), next.Differs(want.Membership)...)
+	if next.Anonymous != want.Anonymous {
+		words = append(words, "control_anonymous")
+	}
+	if len(words) > 0 {
+		reply = append(reply, strings.Join(words, ", ")+": changed too; the reload will say if that needs a restart")
+	}
+	if err := d.committer.changeable(forced); err != nil && slices.ContainsFunc(ops, changesSettings) {
+		reply = append(reply, "warning: the shared settings cannot be changed now: "+err.Error())
+	}
+	if len(reply) == 0 {
+		return []string{"no difference"}, nil
+	}
+	return append(reply, "nothing was done"), nil
+}
