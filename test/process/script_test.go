@@ -67,6 +67,7 @@ func scriptPen(ts *testscript.TestScript) *daemon { return ts.Value(placeKey{}).
 
 func scriptServe(ts *testscript.TestScript, neg bool, args []string) {
 	d := scriptPen(ts)
+	d.control = ts.Getenv("CONTROL") // a script may have set a path
 	cmd := exec.Command(filepath.Join(strings.Split(ts.Getenv("PATH"), string(os.PathListSeparator))[0], "pen"),
 		append(rig.AsRoot("-f", "-C", d.control), args...)...)
 	d.Process = rig.StartCmd(d.t, ts.MkAbs("."), cmd)
