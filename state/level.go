@@ -69,6 +69,10 @@ func requiredLevelOf(o Op) Level {
 		case o.Option.known():
 			return options[o.Option].level
 		}
+	case SetRoute:
+		if _, path := SplitPattern(o.Pattern); ParsePath(path).Kind != PathSegments {
+			return 5
+		}
 	case SetServer:
 		switch {
 		case o.Fields&FieldBackup != 0:

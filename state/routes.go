@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 )
@@ -19,7 +18,7 @@ type Routes map[string]Route
 // Route is where a pattern leads.
 type Route struct {
 	To    string // a service
-	Strip bool   // requests lose the pattern's path; from level 4 on
+	Strip bool   // requests lose Path.Stripped; from level 4 on
 }
 
 // String returns what follows the pattern in a file.
@@ -67,28 +66,31 @@ func (o SetRoute) String() string {
 	return servicePrefix(o.Service) + "route " + quoteText(o.Pattern) + " " + o.route().String()
 }
 
-// SplitPattern returns the name of a pattern and its path, which is empty or begins with a slash.
-func SplitPattern(pattern string) (name, prefix string) {
-	name, _, _ = strings.Cut(pattern, "/")
+// SplitPattern returns the name of a pattern and its path, which is empty or begins with "/" or "=/".
+func SplitPattern(pattern string) (name, path string) {
+	name, _, hasPath := strings.Cut(pattern, "/")
+	if hasPath {
+		name = strings.TrimSuffix(name, "=")
+	}
 	return name, pattern[len(name):]
 }
 
-// ParsePattern parses NAME[/PATH] and returns its canonical form: the name in lower case, without a
-// final dot or slash. NAME is a host name, "*." before one, or "*". A pattern that no request could
-// match is an error.
+// ParsePattern parses NAME[PATH] and returns its canonical form, with the name in lower case and
+// without a final dot. NAME is a host name, "*." before one, or "*". For PATH see PathKind. A pattern
+// that no request could match is an error.
 func ParsePattern(text string) (string, error) {
 	if strings.Contains(text, "://") {
 		return "", errors.New("that is a URL: leave out what stands before the name")
 	}
-	name, prefix := SplitPattern(text)
-	name, prefix = strings.TrimSuffix(name, "."), strings.TrimSuffix(prefix, "/")
+	name, path := SplitPattern(text)
+	name = strings.TrimSuffix(name, ".")
 	if err := checkPatternName(name); err != nil {
 		return "", err
 	}
-	if err := checkPatternPath(prefix); err != nil {
+	if err := checkPatternPath(path); err != nil {
 		return "", err
 	}
-	return strings.ToLower(name) + prefix, nil
+	return strings.ToLower(name) + ParsePath(path).String(), nil
 }
 
 // Bounds of patterns, in bytes.
@@ -122,21 +124,6 @@ func checkLabels(host string) error {
 		if label == "" || len(label) > maxHostLabel || checkName(label) != nil {
 			return fmt.Errorf("a name has 1 to %d letters, digits, '-' and '_' before and after each dot", maxHostLabel)
 		}
-	}
-	return nil
-}
-
-func checkPatternPath(prefix string) error {
-	switch {
-	case prefix == "":
-	case strings.Contains(prefix, "*"):
-		return errors.New("a path has no *: it stands for all below it anyway")
-	case strings.ContainsFunc(prefix, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`?#%\"`, r) }):
-		return errors.New("a path has no query, and no characters that need a percent sign")
-	case prefix == "/" || path.Clean(prefix) != prefix:
-		return errors.New("a path has no //, /./ or /../")
-	case len(prefix) > maxPatternPath:
-		return fmt.Errorf("a path has %d characters at most", maxPatternPath)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 func TestPatternsHaveOneSpelling(t *testing.T) {
 	for text, want := range map[string]string{
 		"WWW.Example.com.": "www.example.com", "*.example.com/": "*.example.com", "*/Api/v1/": "*/Api/v1", "*": "*", "10.0.0.1": "10.0.0.1",
+		"A.test.=/a/": "a.test=/a/", "*=/": "*=/", "*/*": "*", "*/a/*": "*/a/*", "*/*.php/": "*/*.php/", "*/a=/b/": "*/a=/b",
 	} {
 		if got, err := ParsePattern(text); got != want || err != nil {
 			t.Errorf("ParsePattern(%q) = %q, %v; want %q", text, got, err, want)
@@ -20,7 +21,7 @@ func TestPatternsHaveOneSpelling(t *testing.T) {
 func TestPatternsThatCanNeverMatch(t *testing.T) {
 	for text, want := range map[string]string{
 		"/api": "begins with a name", "https://a.test": "URL", "a.test:443": "port", "a.*.test": "* stands alone", "*a.test": "* stands alone",
-		"a..test": "each dot", ".test": "each dot", "bücher.test": "xn--", "a.test/x/*": "no *", "a.test/x?y": "query", "a.test/%41": "percent",
+		"a..test": "each dot", ".test": "each dot", "bücher.test": "xn--", "a.test=/x/*": "no *", "*/*/*": "one *", "a.test=": "each dot", "a.test/x?y": "query", "a.test/%41": "percent",
 		"a.test//": "no //", "a.test/x/../y": "no //", strings.Repeat("a.", 130): "253",
 	} {
 		if _, err := ParsePattern(text); err == nil || !strings.Contains(err.Error(), want) {

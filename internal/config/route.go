@@ -18,8 +18,11 @@ var routeKeyword = Keyword{
 	Help:   "send clients that ask for a name to another service",
 	details: []string{
 		"with http it matches Host and path, otherwise the name in the TLS handshake",
-		"the exact name wins, then the longest *.example.com, then *; within each, the longest path",
-		"strip: the server gets the request without PATH",
+		"the exact name wins, then the longest *.example.com, then *",
+		"NAME/api matches /api and all below it; NAME=/api matches only /api",
+		"one * in PATH matches any characters, also slashes: NAME/api*, NAME/*.php, NAME/app/*.php",
+		"within a name, an exact path wins, then the longest text before *, then the longest after it",
+		"strip: the server gets the request without PATH, or without the whole segments before *",
 	},
 	check: func(s *Statement) *Error {
 		if len(s.Args) == 0 {
@@ -28,8 +31,8 @@ var routeKeyword = Keyword{
 		if _, err := state.ParsePattern(s.Args[0].Text); err != nil {
 			return &Error{Pos: s.at(0), What: fmt.Sprintf("route %q can never match: %v", s.Args[0].Text, err)}
 		}
-		if _, path := state.SplitPattern(s.pattern()); len(s.Args) > 2 && path == "" {
-			return &Error{Pos: s.at(2), What: fmt.Sprintf("route %s has no path to strip", s.pattern())}
+		if _, path := state.SplitPattern(s.pattern()); len(s.Args) > 2 && state.ParsePath(path).Stripped() == "" {
+			return &Error{Pos: s.at(2), What: fmt.Sprintf("route %s has no path to strip: only whole segments are removed", s.pattern())}
 		}
 		return nil
 	},
@@ -101,7 +104,7 @@ func (c *checks) routeTarget(at position, from, to *state.Service) {
 	case to.HTTP.Heads && !from.HTTP.Heads:
 		c.errorf(at, "%s would pass by http of service %s: only the service that listens reads requests", at.word, to.Name)
 	case to.Listen.Text == "" && to.TLS.Certificate != "" && to.TLS != from.TLS:
-		c.warnf(at, "%s: ssl_certificate of service %s has no effect: put it into ssl_sni_path of the service that listens", at.word, to.Name)
+		c.warnf(at, "%s: ssl_certificate of service %s has no effect: add it to ssl_certificate of the service that listens", at.word, to.Name)
 	case !to.HasServers() && to.Emergency == nil && !answersItself(to) && !c.broken:
 		c.warnf(at, "%s: service %s has no servers", at.word, to.Name)
 	}

@@ -125,6 +125,7 @@ var keywordRows = []keywordRow{
 	{add: "cookie_attributes SameSite=None Path=/a", change: "cookie_attributes Max-Age=60", with: "http / cookie a", except: newLevel},
 	{add: "header request set A b c", change: "header response add A d", with: "http"},
 	{add: "route a.test/a a strip", change: "route b.test/b b strip", with: "http / " + withOthers},
+	{add: "route a.test=/a a", change: "route */b/*.php b strip", with: "http / " + withOthers, except: newLevel},
 	{add: "response_timeout 7", change: "response_timeout 0.5", with: "http"},
 	{add: "redirect https", change: "redirect https 8443", with: "http"},
 	{add: "error_page 503 $DIR/a.txt", change: "error_page 503 $DIR/b.txt", with: "http", fileOnly: true},

@@ -4,7 +4,6 @@ package route
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 	"strings"
 
@@ -13,16 +12,16 @@ import (
 
 // Table has the routes of a service. It never changes.
 type Table struct {
-	exact    map[string]prefixes
-	wildcard map[string]prefixes // by what follows the *: ".example.com", or nothing
+	exact    map[string]paths
+	wildcard map[string]paths // by what follows the *: ".example.com", or nothing
 	hasPaths bool
 }
 
-// prefixes are the routes of one name, the longest path first.
-type prefixes []prefix
+// paths are the routes of one name, in order of precedence.
+type paths []pathRoute
 
-type prefix struct {
-	path string
+type pathRoute struct {
+	state.Path
 	Match
 }
 
@@ -34,27 +33,30 @@ type Match struct {
 
 // New makes routes ready for use.
 func New(routes state.Routes) *Table {
-	t := &Table{exact: map[string]prefixes{}, wildcard: map[string]prefixes{}}
-	patterns := routes.Patterns()
-	slices.SortFunc(patterns, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
-	for _, pattern := range patterns {
-		name, below := state.SplitPattern(pattern)
-		t.hasPaths = t.hasPaths || below != ""
+	t := &Table{exact: map[string]paths{}, wildcard: map[string]paths{}}
+	for pattern, to := range routes {
+		name, path := state.SplitPattern(pattern)
+		t.hasPaths = t.hasPaths || path != ""
 		names := t.exact
 		if rest, ok := strings.CutPrefix(name, "*"); ok {
 			name, names = rest, t.wildcard
 		}
-		match := Match{Service: routes[pattern].To}
-		if routes[pattern].Strip {
-			match.Strip = len(below)
+		r := pathRoute{state.ParsePath(path), Match{Service: to.To}}
+		if to.Strip {
+			r.Strip = len(r.Stripped())
 		}
-		names[name] = append(names[name], prefix{below, match})
+		names[name] = append(names[name], r)
+	}
+	for _, names := range []map[string]paths{t.exact, t.wildcard} {
+		for _, all := range names {
+			slices.SortFunc(all, func(a, b pathRoute) int { return a.Compare(b.Path) })
+		}
 	}
 	return t
 }
 
 // Find returns the match for a host name and a path without its query.
-// The name itself counts first, then the longest wildcard, then "*"; of each the longest path.
+// The name itself counts first, then the longest wildcard, then "*"; for each see state.Path.Compare.
 //
 // The path is ambiguous if one of its readings has another match, or leaves the prefix that the match
 // strips.
@@ -92,12 +94,10 @@ func (t *Table) find(host, urlPath []byte) Match {
 	return t.wildcard[""].find(urlPath)
 }
 
-// find compares whole segments: /api is no prefix of /apiary.
-func (all prefixes) find(urlPath []byte) Match {
-	for _, p := range all {
-		n := len(p.path)
-		if n == 0 || len(urlPath) >= n && string(urlPath[:n]) == p.path && (len(urlPath) == n || urlPath[n] == '/') {
-			return p.Match
+func (all paths) find(urlPath []byte) Match {
+	for i := range all {
+		if all[i].Matches(urlPath) {
+			return all[i].Match
 		}
 	}
 	return Match{}

@@ -32,6 +32,30 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
+func TestExactPathsAndWildcards(t *testing.T) {
+	routes := state.Routes{}
+	for pattern := range strings.FieldsSeq("* *=/ *=/api */api */api* */api/*.php */*.php */*.inc.php */dir/* */ab*ba *=/up/ a.test") {
+		routes[pattern] = state.Route{To: pattern, Strip: true}
+	}
+	table := New(routes)
+	for url, want := range map[string]Match{
+		"": {"*=/", 0}, "/": {"*=/", 0}, "/api": {"*=/api", 4}, "/api/": {"*/api", 4}, "/apiary/x": {"*/api*", 0}, "/api../x": {"*/api*", 0},
+		"/api/a/b.php": {"*/api/*.php", 4}, "/api.php": {"*/api*", 0}, "/a/.php": {"*/*.php", 0}, "/a.inc.php": {"*/*.inc.php", 0},
+		"/a.php/b": {"*", 0}, "/dir": {"*", 0}, "/dir/": {"*/dir/*", 4}, "/aba": {"*", 0}, "/abba": {"*/ab*ba", 0},
+		"/up": {"*", 0}, "/up/": {"*=/up/", 3}, "a.test/api": {"a.test", 0}, "/a%20b.php": {"*/*.php", 0},
+	} {
+		host, path := state.SplitPattern(url)
+		if got, ambiguous := table.Find([]byte(host), []byte(path)); got != want || ambiguous {
+			t.Errorf("%s takes %v, ambiguous %v; want %v", url, got, ambiguous, want)
+		}
+	}
+	for path := range strings.FieldsSeq(`// /x/.. /up/. /up%2f /up// /a.ph%70 /a%2ephp /%61piary /apiary/../x /api/../a.php /api/../api/a.php /dir\x`) {
+		if got, ambiguous := table.Find(nil, []byte(path)); !ambiguous {
+			t.Errorf("%s takes %v, want it to be ambiguous", path, got)
+		}
+	}
+}
+
 func TestPathsWithTwoReadings(t *testing.T) {
 	for path := range strings.FieldsSeq("//api /./api /x/../api /api/../x /%61pi /api%2Fx /api/%2e%2E/x /%zz/../%61pi /%61pi/../x " +
 		`/x%2fy/../api /x%2fy/%2e%2e/api /x\..\api /x%5c..%5capi /x\y/../api /api\x /x//../../api /api/x//../.. /x%2fy/../z/..%2fapi ` +
@@ -95,8 +119,11 @@ func TestFindAllocatesNothing(t *testing.T) {
 func FuzzPatternsMatch(f *testing.F) {
 	f.Add("*.Example.com./a/.b/")
 	f.Add("a.test/%2e%2")
+	f.Add("*=/a/")
+	f.Add("a.test/.*.php")
 	f.Fuzz(func(t *testing.T, text string) {
-		host, path := state.SplitPattern(strings.Replace(text, "*", "x", 1))
+		host, path := state.SplitPattern(strings.ReplaceAll(text, "*", "x"))
+		path = strings.TrimPrefix(path, "=")
 		table.Find([]byte(host), []byte(path))
 		pattern, err := state.ParsePattern(text)
 		if err != nil {

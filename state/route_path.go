@@ -1,0 +1,96 @@
+package state
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// Path is the part of a route's pattern that follows the name. The zero value matches every path.
+type Path struct {
+	Kind           PathKind
+	Prefix, Suffix string // before and after the wildcard; without one, Prefix is the whole path
+}
+
+// PathKind says how a Path is compared.
+type PathKind uint8
+
+// The kinds of paths. All but the first need level 5.
+const (
+	PathSegments PathKind = iota // "/api": this path and all below it, but not /apiary
+	PathWildcard                 // "/api*", "/*.php": the wildcard matches any bytes, or none
+	PathExact                    // "=/health"
+)
+
+// ParsePath parses the path that SplitPattern returns. ParsePattern validates it.
+func ParsePath(text string) Path {
+	if exact, ok := strings.CutPrefix(text, "="); ok {
+		return Path{Kind: PathExact, Prefix: exact}
+	}
+	prefix, suffix, wild := strings.Cut(text, "*")
+	if wild && text != "/*" {
+		return Path{PathWildcard, prefix, suffix}
+	}
+	return Path{Prefix: strings.TrimSuffix(prefix, "/")}
+}
+
+// String returns what ParsePath reads.
+func (p Path) String() string {
+	switch p.Kind {
+	case PathExact:
+		return "=" + p.Prefix
+	case PathWildcard:
+		return p.Prefix + "*" + p.Suffix
+	}
+	return p.Prefix
+}
+
+// Matches reports whether p matches a request's path, which has no query.
+func (p Path) Matches(path []byte) bool {
+	n := len(p.Prefix)
+	if p.Kind == PathExact {
+		return string(path) == p.Prefix || len(path) == 0 && n == 1 // http://host is http://host/
+	}
+	if len(path) < n+len(p.Suffix) || string(path[:n]) != p.Prefix {
+		return false
+	}
+	if p.Kind == PathWildcard {
+		return string(path[len(path)-len(p.Suffix):]) == p.Suffix
+	}
+	return n == 0 || len(path) == n || path[n] == '/'
+}
+
+// Compare is negative if p takes a request that both match: an exact path does, then the longer
+// prefix, then the longer suffix, then whole segments.
+func (p Path) Compare(q Path) int {
+	if p.Kind == PathExact || q.Kind == PathExact {
+		return cmp.Compare(q.Kind, p.Kind)
+	}
+	return cmp.Or(len(q.Prefix)-len(p.Prefix), len(q.Suffix)-len(p.Suffix), cmp.Compare(p.Kind, q.Kind))
+}
+
+// Stripped returns what a route with Strip removes: the whole segments of the prefix. Removing part
+// of a segment would turn /api../x into /../x.
+func (p Path) Stripped() string {
+	if p.Kind == PathWildcard {
+		return p.Prefix[:strings.LastIndexByte(p.Prefix, '/')]
+	}
+	return strings.TrimSuffix(p.Prefix, "/")
+}
+
+func checkPatternPath(text string) error {
+	switch wildcards := strings.Count(text, "*"); {
+	case wildcards > 1:
+		return errors.New("a path has at most one *")
+	case wildcards > 0 && text[0] == '=':
+		return errors.New("an exact path has no *")
+	case strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`?#%\"`, r) }):
+		return errors.New("a path has no query, and no characters that need a percent sign")
+	case strings.Contains(text, "//"), strings.Contains(text+"/", "/./"), strings.Contains(text+"/", "/../"):
+		return errors.New("a path has no //, /./ or /../")
+	case len(strings.TrimSuffix(text, "/")) > maxPatternPath:
+		return fmt.Errorf("a path has %d characters at most", maxPatternPath)
+	}
+	return nil
+}
