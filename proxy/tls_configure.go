@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 
@@ -34,14 +33,16 @@ func (p *Proxy) CanKeepTLS(sv *state.Service) bool {
 	if p.certsFor(certsKeyOf(sv)) != nil {
 		return true
 	}
-	return certs.Check(sv, p.currentCert(sv)) == nil
+	return certs.Check(sv, p.currentCerts(sv)) == nil
 }
 
-// currentCert is the certificate that the service has now, if sv names the same files. The caller
-// holds mu.
-func (p *Proxy) currentCert(sv *state.Service) *tls.Certificate {
+// CertificateFiles returns the files that a service's ssl_certificate stands for on this machine.
+func CertificateFiles(sv *state.Service) []string { return certs.Files(&sv.TLS) }
+
+// currentCerts returns the certificates that the service has now, or nil. The caller holds mu.
+func (p *Proxy) currentCerts(sv *state.Service) *certs.Store {
 	if f := p.frontend(sv.Name); f != nil {
-		return f.tls.Load().Certificate(&sv.TLS)
+		return f.tls.Load()
 	}
 	return nil
 }
@@ -55,7 +56,7 @@ func (p *Proxy) prepareTLS(view *state.View) (map[certsKey]*certs.Store, error) 
 		if !sv.TLS.Enabled() || p.certsFor(id) != nil {
 			continue
 		}
-		t, err := certs.New(p.log, sv, &p.ticketRing, p.currentCert(sv))
+		t, err := certs.New(p.log, sv, &p.ticketRing, p.currentCerts(sv))
 		if err != nil {
 			return nil, withServiceName(sv, err)
 		}
@@ -94,7 +95,7 @@ func (p *Proxy) configureTLS(f *frontend, sv *state.Service, issued *Issued) err
 	}
 	t, err := p.certsFor(certsKeyOf(sv)), error(nil)
 	if t == nil {
-		t, err = certs.New(p.log, sv, &p.ticketRing, p.currentCert(sv))
+		t, err = certs.New(p.log, sv, &p.ticketRing, p.currentCerts(sv))
 	}
 	if err != nil {
 		if old := f.tls.Load(); old == nil {

@@ -67,18 +67,11 @@ func ParseACMEName(text string) (string, error) {
 	return name, checkPatternName(name)
 }
 
-// acmeNamesOption is the row of OptACME.
-func acmeNamesOption() option {
-	o := textOption("acme", func(t optionTarget) *string { return &t.TLS.ACME })
-	o.parse = func(text string) error {
-		for name := range strings.FieldsSeq(text) {
-			if canonical, err := ParseACMEName(name); err != nil || canonical != name {
-				return fmt.Errorf("%q is no host name in canonical form", name)
-			}
-		}
-		return checkText(text)
+func checkACMEName(name string) error {
+	if canonical, err := ParseACMEName(name); name != "" && (err != nil || canonical != name) {
+		return fmt.Errorf("%q is no host name in canonical form", name)
 	}
-	return o
+	return nil
 }
 
 // ACMEAccount is the Name of the record whose Key is that of the account. No host has this name.

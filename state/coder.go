@@ -137,13 +137,15 @@ func (c *coder) bytes(v *[]byte, most int) {
 	}
 }
 
-func (c *coder) text(v *string) {
-	if !c.reading && len(*v) > MaxText {
-		c.fail("text of %d bytes is longer than %d", len(*v), MaxText)
+func (c *coder) text(v *string) { c.boundedText(v, MaxText) }
+
+func (c *coder) boundedText(v *string, most int) {
+	if !c.reading && len(*v) > most {
+		c.fail("text of %d bytes is longer than %d", len(*v), most)
 		return
 	}
 	b := []byte(*v)
-	c.bytes(&b, MaxText)
+	c.bytes(&b, most)
 	if c.reading {
 		*v = string(b)
 	}

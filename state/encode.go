@@ -251,7 +251,7 @@ func (c *coder) value(o Option, v *Value) {
 		c.bool(&yes)
 		store(c, v, Bool(yes))
 	case kindText:
-		c.text(&v.text)
+		c.boundedText(&v.text, max(MaxText, options[o].high))
 	case kindListen:
 		c.listen(&v.listen)
 	}

@@ -1,6 +1,9 @@
 package state
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // Level says which operations, and which parts of the state, are in use. The
 // nodes of a cluster may be of different versions for a while: nothing that is new
@@ -62,6 +65,8 @@ func requiredLevelOf(o Op) Level {
 	switch o := o.(type) {
 	case Set:
 		switch {
+		case len(o.Value.text) > MaxText, o.Option == OptTLSCertificate && strings.Contains(o.Value.text, PathSeparator):
+			return 5
 		case o.Option == OptOnDown && o.Value == Int(int(OnDownReset)), o.Option == OptHealth && o.Value == Text("redis primary"):
 			return 4
 		case o.Option == OptConnMax && o.Value == Int(0), o.Option == OptHash && o.Value == Int(int(HashMachine)):

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"strings"
 )
 
 // The functions that build the rows of the table in options.go.
@@ -52,6 +53,24 @@ func textOption(name string, field func(optionTarget) *string) option {
 		get: func(t optionTarget) Value { return Text(*field(t)) },
 		set: func(t optionTarget, v Value) { *field(t) = v.text },
 	}
+}
+
+// joinedOption is a list of texts with a separator between them, each of which must pass check.
+func joinedOption(name, separator string, check func(string) error, field func(optionTarget) *string) option {
+	o := textOption(name, field)
+	o.high = MaxListText
+	o.parse = func(text string) error {
+		if len(text) > MaxListText {
+			return fmt.Errorf("list of %d bytes is longer than %d", len(text), MaxListText)
+		}
+		for item := range strings.SplitSeq(text, separator) {
+			if err := check(item); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return o
 }
 
 // parsedOption is a text that is stored in parsed form.

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // Option names one setting. The numbers are part of the encoding: a number is
@@ -144,7 +145,7 @@ type option struct {
 	level Level
 	// engines are those that honour the option. What only affects health checks counts for all.
 	engines Engine
-	// low and high bound a number; outside is an error.
+	// low and high bound a number; outside is an error. For a text, high replaces MaxText.
 	low, high int
 	// words name the values of a choice.
 	words []string
@@ -198,7 +199,7 @@ var options = [...]option{
 	OptControlACL:   row(1, anyEngine, globalOption(listNumber("control_acl", func(t optionTarget) *List { return &t.ControlACL }))),
 	OptDrainTimeout: row(1, anyEngine, globalOption(intOption("drain_timeout", func(t optionTarget) *int { return &t.DrainTimeout }, atLeast(0)))),
 
-	OptTLSCertificate: row(2, streams, textOption("ssl_certificate", func(t optionTarget) *string { return &t.TLS.Certificate })),
+	OptTLSCertificate: row(2, streams, joinedOption("ssl_certificate", PathSeparator, checkText, func(t optionTarget) *string { return &t.TLS.Certificate })),
 	OptTLSKey:         row(2, streams, textOption("ssl_key", func(t optionTarget) *string { return &t.TLS.Key })),
 	OptTLSCAFile:      row(2, streams, textOption("ssl_ca_file", func(t optionTarget) *string { return &t.TLS.CAFile })),
 	OptTLSCAPath:      row(2, streams, textOption("ssl_ca_path", func(t optionTarget) *string { return &t.TLS.CAPath })),
@@ -260,7 +261,7 @@ var options = [...]option{
 	OptHTTPReuse: row(4, streams, boolOption("http_reuse", func(t optionTarget) *bool { return &t.HTTP.Reuse })),
 	OptHTTPLog:   row(4, streams, boolOption("http_log", func(t optionTarget) *bool { return &t.HTTP.Log })),
 
-	OptACME:        row(4, streams, acmeNamesOption()),
+	OptACME:        row(4, streams, joinedOption("acme", " ", checkACMEName, func(t optionTarget) *string { return &t.TLS.ACME })),
 	OptACMEAccount: row(4, anyEngine, globalOption(textOption("acme_account", func(t optionTarget) *string { return &t.ACME.Account }))),
 	OptACMEServer:  row(4, anyEngine, globalOption(textOption("acme_server", func(t optionTarget) *string { return &t.ACME.Server }))),
 	OptACMECAFile:  row(4, anyEngine, globalOption(textOption("acme_ca_file", func(t optionTarget) *string { return &t.ACME.CAFile }))),
@@ -375,7 +376,7 @@ func (o Option) check(v Value) error {
 // format returns v in words, for messages.
 func (o Option) format(v Value) string {
 	if v.kind == kindText || v.kind == kindListen {
-		return quoteText(v.String())
+		return quoteText(o.plainText(v))
 	}
 	return o.plainText(v)
 }
@@ -389,6 +390,9 @@ func (o Option) plainText(v Value) string {
 		if options[o].thousandths {
 			return strconv.FormatFloat(float64(v.num)/1000, 'f', -1, 64)
 		}
+	}
+	if o == OptTLSCertificate {
+		return strings.ReplaceAll(v.text, PathSeparator, " ")
 	}
 	return v.String()
 }

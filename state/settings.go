@@ -232,8 +232,8 @@ const (
 // TLS holds a service's settings for TLS with clients. The state stores only file names: each node
 // has its own copy of the files.
 type TLS struct {
-	Certificate string // PEM, the server's first; see Enabled
-	Key         string // empty: in the file of the certificate
+	Certificate string // see CertificatePaths and Enabled
+	Key         string // of the first certificate; empty: in its file, or beside it
 	CAFile      string // CAs for verifying client certificates
 	CAPath      string // a directory of such CAs
 	Client      ClientCertificate
@@ -242,6 +242,15 @@ type TLS struct {
 	OCSP        string // a response to staple; empty: none
 	SNIPath     string // a directory of certificates by name; empty: one for all
 	ACME        string // host names whose certificates pen orders, with blanks between them; from level 4 on
+}
+
+// PathSeparator separates the paths in TLS.Certificate, which may contain blanks.
+const PathSeparator = "\n"
+
+// CertificatePaths returns the PEM files and directories that ssl_certificate names. Before level 5
+// that is at most one file.
+func (t *TLS) CertificatePaths() []string {
+	return strings.FieldsFunc(t.Certificate, func(r rune) bool { return string(r) == PathSeparator })
 }
 
 // ServerTLS holds a service's settings for TLS with its servers, from level 3 on.

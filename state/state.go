@@ -45,7 +45,8 @@ const (
 	MaxACLEntries = 100_000   // of one list
 	MaxNamedACLs  = 64        // access lists with a name
 	MaxClients    = 4_000_000 // of one service
-	MaxText       = 4096      // bytes of any single text
+	MaxListText   = 64 << 10  // bytes of the list of acme or ssl_certificate, from level 5 on
+	MaxText       = 4096      // bytes of any other text
 	ACLs          = 10        // access lists, numbered from 0
 )
 

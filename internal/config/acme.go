@@ -14,9 +14,9 @@ import (
 var acmeKeywords = []Keyword{
 	{
 		Name: "acme", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-		Args:    []Arg{{Name: "NAME ...", Type: TypeWords}},
+		Args:    []Arg{{Name: "NAME ...", Type: TypeWords, list: true}},
 		Help:    "use TLS to clients, and order and renew certificates for these names",
-		details: []string{"it needs acme_account, and the CA must reach each name on port 80 or 443", "`certificates` shows their state"},
+		details: []string{"it needs acme_account, and the CA must reach each name on port 80 or 443", "`certificates` shows their state", continuationHelp},
 		check: func(s *Statement) *Error {
 			for i, a := range s.Args {
 				if _, err := state.ParseACMEName(a.Text); err != nil {

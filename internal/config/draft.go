@@ -44,7 +44,7 @@ func (d *Draft) Add(service string, words ...string) error {
 	switch {
 	case len(r.errs) > 0:
 		return r.errs
-	case len(text) > MaxLine:
+	case len(text) > MaxLine && wrapped(text) == text:
 		return &Error{What: "line too long"}
 	case service == "":
 		d.head = append(d.head, text)
@@ -88,7 +88,7 @@ func (d *Draft) WriteTo(w io.Writer) (int64, error) {
 			b.WriteByte('\n')
 		}
 		for _, l := range lines {
-			b.WriteString(l + "\n")
+			b.WriteString(wrapped(l) + "\n")
 		}
 	}
 	block(d.head...)

@@ -45,6 +45,7 @@ type Arg struct {
 	Auto     bool     // of TypeInt: the word auto stands for 0
 	Among    []string // of TypeEnum
 	Optional bool
+	list     bool // all words that are left, which may continue on further lines of a file
 }
 
 // Type is what an argument may be.

@@ -59,6 +59,8 @@ type fileParser struct {
 	stopped   bool     // a limit was reached: stop reading
 	stream    bool     // the outermost is a pipe or a terminal
 	defaults  serviceDefaults
+
+	continued []string // the lines so far of a statement that is not complete
 }
 
 // open parses a regular file. Errors in opening it are reported at from.
@@ -195,7 +197,7 @@ func (f *fileParser) read(name string, text io.Reader) {
 			f.generated = strings.HasPrefix(line, generated)
 		}
 		if f.checkCR(line) {
-			f.parseLine(line, name)
+			f.parseLine(f.join(line, err != nil), name)
 		}
 		if err != nil {
 			return

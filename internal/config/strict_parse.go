@@ -146,7 +146,7 @@ func (r *parser) args(s *Statement, word field, words []field) {
 		case a.Type == TypePeers:
 			s.Args = append(s.Args, r.peers(words)...)
 			words = nil
-		case a.Type == TypeCheck, a.Type == TypeWords:
+		case a.Type == TypeCheck, a.Type == TypeWords, a.list:
 			for _, w := range words {
 				s.Args = append(s.Args, r.arg(s, what, a, w))
 			}

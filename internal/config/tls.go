@@ -12,7 +12,7 @@ import (
 // tlsKeywords configure TLS termination. The file names are replicated; each node has its own
 // files.
 var tlsKeywords = []Keyword{
-	fileKeyword(state.OptTLSCertificate, "FILE", "use TLS to clients, with this PEM certificate and its chain (option -E)"),
+	certificateKeyword(),
 	fileKeyword(state.OptTLSKey, "FILE", "private key in PEM, if not in that file (option -K)"),
 	fileKeyword(state.OptTLSCAFile, "FILE", "CA certificates for verifying clients and completing the chain (option -G)"),
 	fileKeyword(state.OptTLSCAPath, "DIR", "directory of CA certificates (option -A)"),
@@ -69,6 +69,31 @@ var tlsKeywords = []Keyword{
 	inOriginal(fileKeyword(state.OptTLSOCSP, "FILE", "OCSP response (DER) to staple to the certificate")),
 	inOriginal(fileKeyword(state.OptTLSSNIPath, "DIR", "directory of certificates by name: NAME.crt, NAME.key")),
 	alpnKeyword(),
+}
+
+func certificateKeyword() Keyword {
+	k := fileKeyword(state.OptTLSCertificate, "FILE|DIR ...", "use TLS to clients, with these PEM certificates and their chains (option -E)")
+	k.Args[0].list = true
+	k.details = append(k.details,
+		"DIR stands for its files *.pem, *.crt, *.rsa and *.ecdsa in alphabetical order; at most 1024 in all",
+		"a client gets a certificate with the name that it asks for, else a wildcard, else the first",
+		"ECDSA goes before RSA if the client supports it; acme and ssl_sni_path go before both",
+		"the key of a.crt is in that file, in a.crt.key or in a.key",
+		"with several certificates, a.crt.ocsp is stapled; ssl_key and ssl_ocsp_response are for a first FILE",
+		"new, changed and removed files take effect within a second",
+		continuationHelp)
+	k.ops = func(s *Statement, _ *environment) ([]state.Op, error) {
+		if s.AsksValue() {
+			return nil, nil
+		}
+		paths := s.texts(0)
+		for i := range paths {
+			paths[i] = absPath(s.path(paths[i]))
+		}
+		return []state.Op{set(s, state.OptTLSCertificate, state.Text(strings.Join(paths, state.PathSeparator)))}, nil
+	}
+	k.reply = queryReply(func(s *state.Settings) string { return s.Format(state.OptTLSCertificate) })
+	return k
 }
 
 // maxProtocolName is the most that ALPN has room for.

@@ -37,7 +37,7 @@ func WriteBrief(w io.Writer, v *state.View, l Local) error {
 			fmt.Fprintln(out)
 		}
 		for _, line := range lines {
-			fmt.Fprintln(out, line)
+			fmt.Fprintln(out, wrapped(line))
 		}
 	}
 	return out.Flush()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 
 	"pen/cluster"
 	"pen/state"
@@ -67,7 +68,21 @@ func (m *member) usableLevel() state.Level { return m.node.View().Level() }
 // withLevel refuses a command that needs a higher state level. Only the leader raises the level,
 // once all nodes support it.
 func (m *member) withLevel(c state.Command) (state.Command, error) {
-	return c, m.requireLevel(state.RequiredLevel(c.Ops))
+	return c, m.requireLevel(requiredLevel(c.Ops))
+}
+
+// requiredLevel is state.RequiredLevel, with what only the file system shows: an older node would
+// take a directory of certificates for a file, and refuse all clients.
+func requiredLevel(ops []state.Op) state.Level {
+	need := state.RequiredLevel(ops)
+	for _, o := range ops {
+		if set, ok := o.(state.Set); ok && set.Option == state.OptTLSCertificate {
+			if info, err := os.Stat(set.Value.Text()); err == nil && info.IsDir() {
+				return max(need, 5)
+			}
+		}
+	}
+	return need
 }
 
 // requireLevel returns an error that says what to do if the state is below that level.

@@ -75,7 +75,7 @@ func (m *member) seedCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	need := state.RequiredLevel(c.Ops)
+	need := requiredLevel(c.Ops)
 	if len(m.local.Load().Tracking.Tracks) > 0 && len(m.node.View().Seed) == 0 {
 		need = max(need, config.TrackLevel)
 	}

@@ -133,6 +133,8 @@ var keywordRows = []keywordRow{
 
 	// TLS.
 	{add: "ssl_certificate $DIR/a.pem", change: "ssl_certificate $DIR/b.pem"},
+	{add: "ssl_certificate $DIR/a.pem $DIR/b.pem", change: "ssl_certificate $DIR/b.pem $DIR/a", except: newLevel},
+	{add: "ssl_certificate $DIR/a", change: "ssl_certificate $DIR/b", except: newLevel},
 	{add: "ssl_key $DIR/a.pem", change: "ssl_key $DIR/a.key", with: withTLS},
 	{add: "ssl_sni_path $DIR/a", change: "ssl_sni_path $DIR/b", with: withTLS},
 	{add: "ssl_ca_file $DIR/a.pem", change: "ssl_ca_file $DIR/b.pem", with: withTLS},

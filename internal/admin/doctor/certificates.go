@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pen/internal/admin/facts"
+	"pen/proxy"
 )
 
 // renewalTime is how long before expiry a certificate should have been renewed: 14 days, or a third
@@ -27,9 +28,7 @@ func expiringCertificates(m *machine) (all []facts.Problem, err error) {
 		files = append(files, m.local.WebCert)
 	}
 	for _, s := range m.view.Services {
-		if s.TLS.Certificate != "" {
-			files = append(files, s.TLS.Certificate)
-		}
+		files = append(files, proxy.CertificateFiles(s)...)
 		if s.TLS.SNIPath != "" {
 			named, _ := filepath.Glob(filepath.Join(s.TLS.SNIPath, "*.crt"))
 			files = append(files, named...)

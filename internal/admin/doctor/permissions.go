@@ -9,6 +9,7 @@ import (
 	"pen/internal/admin/facts"
 	"pen/internal/node/privileges"
 	"pen/internal/node/self"
+	"pen/proxy"
 )
 
 // missingRights finds capabilities that the settings need and the process does not have.
@@ -47,7 +48,9 @@ func unreadableFiles(m *machine) (all []facts.Problem, err error) {
 	}
 	tryOpen(m.local.Tokens, "a new or removed token")
 	for _, s := range m.view.Services {
-		tryOpen(s.TLS.Certificate, "a renewed certificate")
+		for _, name := range proxy.CertificateFiles(s) {
+			tryOpen(name, "a renewed certificate")
+		}
 		tryOpen(s.TLS.Key, "a renewed certificate")
 	}
 	return append(all, missingPasswords(m)...), nil

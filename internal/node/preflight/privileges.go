@@ -9,6 +9,7 @@ import (
 	"pen/internal/config"
 	"pen/internal/node/privileges"
 	"pen/internal/node/self"
+	"pen/proxy"
 	"pen/proxy/direct"
 	"pen/state"
 	"pen/vip"
@@ -81,7 +82,7 @@ func unreadableByServiceUser(l *config.Local, v *state.View) (all []config.Probl
 	addProblem("", "cluster_key", l.ClusterKey)
 	addProblem("", state.OptACMECAFile.String(), v.Global.ACME.CAFile)
 	for _, s := range v.Services {
-		addProblem(s.Name, state.OptTLSCertificate.String(), s.TLS.Certificate)
+		addProblem(s.Name, state.OptTLSCertificate.String(), who.Denied(proxy.CertificateFiles(s)...))
 		addProblem(s.Name, state.OptServerTLSCAFile.String(), s.ServerTLS.CAFile)
 		addProblem(s.Name, state.OptErrorPage.String(), s.HTTP.ErrorPage)
 		if s.TLS.Key != s.TLS.Certificate {

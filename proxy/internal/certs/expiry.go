@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// FirstToExpire looks at the default certificate, those loaded for server names, and those issued by
+// FirstToExpire looks at those of ssl_certificate, those loaded for server names, and those issued by
 // ACME. It returns nil if none is loaded.
 func (t *Store) FirstToExpire() (first *x509.Certificate) {
 	if t == nil || t.main == nil {
@@ -18,7 +18,7 @@ func (t *Store) FirstToExpire() (first *x509.Certificate) {
 			first = c.Leaf
 		}
 	}
-	for _, w := range append([]*watchedCert{t.main}, slices.Collect(maps.Values(t.certsByName.all()))...) {
+	for _, w := range slices.AppendSeq(slices.Clip(t.listed().all), maps.Values(t.certsByName.all())) {
 		if l := w.loaded.Load(); l != nil && !w.removed.Load() {
 			include(&l.config.Certificates[0])
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"pen/proxy/internal/files"
@@ -18,7 +19,7 @@ type Fault struct {
 	Warning bool // the contents of the files need no repair
 }
 
-// maxFaults bounds the faults reported for the certificates of server names.
+// maxFaults bounds the faults reported for ssl_certificate, and those for ssl_sni_path.
 const maxFaults = 100
 
 // Inspect examines all TLS files of a service, including those of server names. It also reports the
@@ -30,12 +31,19 @@ func Inspect(sv *state.Service) (all []Fault) {
 	if err := Check(sv, nil); err != nil {
 		return []Fault{{Option: state.OptTLSCertificate, Err: err}}
 	}
-	main := mainSources(&sv.TLS)
 	authorities := state.OptTLSCAFile
 	if sv.TLS.CAFile == "" {
 		authorities = state.OptTLSCAPath
 	}
-	all = main.inspect(state.OptTLSCertificate, authorities)
+	listed, _ := listSources(&sv.TLS, nil) // Check has passed
+	for _, src := range listed {
+		for _, f := range src.inspect(state.OptTLSCertificate, authorities) {
+			// The certificates share their CA files.
+			if len(all) < maxFaults && !slices.ContainsFunc(all, func(o Fault) bool { return o.Err.Error() == f.Err.Error() }) {
+				all = append(all, f)
+			}
+		}
+	}
 	if sv.TLS.SNIPath == "" {
 		return all
 	}

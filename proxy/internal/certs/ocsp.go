@@ -17,7 +17,7 @@ func (src *sources) staple(b *bundle) {
 		return
 	}
 	response, err := readOCSP(src.ocsp)
-	if err != nil && (!src.named || !errors.Is(err, fs.ErrNotExist)) {
+	if err != nil && (!src.optionalOCSP || !errors.Is(err, fs.ErrNotExist)) {
 		b.warnings = append(b.warnings, err)
 	}
 	b.certificate.OCSPStaple = response

@@ -70,7 +70,7 @@ func TestDamagedPEM(t *testing.T) {
 				t.Errorf("a start: got %v", err)
 			}
 			if c.left > 0 {
-				from := mainSources(&s.TLS)
+				from := sources{caFile: s.TLS.CAFile, caPath: s.TLS.CAPath}
 				all, _, err := from.authorities()
 				if err != nil || len(all) != c.left {
 					t.Errorf("a start has %d authorities, want %d, %v", len(all), c.left, err)

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"crypto/tls"
 	"errors"
 	"slices"
 	"sync"
@@ -24,6 +25,9 @@ type watchedCert struct {
 	checked   time.Time
 	badStamps []files.Stamp // of files that failed to load
 }
+
+// pair returns the certificate and its key as they were read last.
+func (w *watchedCert) pair() *tls.Certificate { return &w.loaded.Load().config.Certificates[0] }
 
 // load reads the files for the first time.
 func (w *watchedCert) load(t *Store, name string) error {
@@ -56,9 +60,7 @@ func (w *watchedCert) latest(t *Store, name string) *loadedCert {
 	l := w.loaded.Load()
 	if now := time.Now(); now.Sub(w.checked) >= checkEvery {
 		w.checked = now
-		if err := w.reloadIfChanged(t, name); err != nil {
-			t.log.Warn("a changed certificate is no good: the one before stays in use", "service", t.service, "err", err)
-		}
+		t.logNotReloaded(w.reloadIfChanged(t, name))
 		l = w.loaded.Load()
 	}
 	return l
@@ -93,6 +95,12 @@ func (w *watchedCert) reloadIfChanged(t *Store, name string) error {
 	return nil
 }
 
+func (t *Store) logNotReloaded(err error) {
+	if err != nil {
+		t.log.Warn("a changed certificate is no good: the one before stays in use", "service", t.service, "err", err)
+	}
+}
+
 func (t *Store) logWarnings(warnings []error) {
 	for _, err := range warnings {
 		t.log.Warn("certificate", "service", t.service, "err", err)
@@ -104,9 +112,7 @@ func (t *Store) Reload() (errs []error) {
 	if t.main == nil {
 		return []error{ErrNoCertificate}
 	}
-	if err := t.main.reload(t, ""); err != nil {
-		errs = append(errs, err)
-	}
+	errs = t.main.reload(t)
 	for name, w := range t.certsByName.all() {
 		if err := w.reload(t, name); err != nil {
 			errs = append(errs, err)

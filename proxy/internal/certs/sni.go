@@ -19,7 +19,7 @@ func (t *Store) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 	if cfg := t.challengeConfig(hello); cfg != nil {
 		return cfg, nil
 	}
-	l, file, err := t.certFromFiles(hello.ServerName)
+	l, file, err := t.certFromFiles(hello)
 	if err != nil {
 		return nil, err
 	}
@@ -29,17 +29,17 @@ func (t *Store) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 	return forConn(l.withTicketKeys(t.keys), hello), nil
 }
 
-// certFromFiles returns what the files have for a host, and its name in ssl_sni_path; that is empty
-// for the default certificate.
-func (t *Store) certFromFiles(host string) (_ *loadedCert, file string, _ error) {
+// certFromFiles returns what the files have for a client, and its name in ssl_sni_path; that is empty
+// for those of ssl_certificate.
+func (t *Store) certFromFiles(hello *tls.ClientHelloInfo) (_ *loadedCert, file string, _ error) {
 	if t.set.SNIPath != "" {
-		for _, name := range fileNames(host) {
+		for _, name := range fileNames(hello.ServerName) {
 			if l, err := t.certForName(name); l != nil || err != nil {
 				return l, name, err
 			}
 		}
 	}
-	return t.main.latest(t, ""), "", nil
+	return t.main.latest(t).choose(hello).latest(t, ""), "", nil
 }
 
 // certForName returns the certificate with that file name in ssl_sni_path, or nil if there is none.

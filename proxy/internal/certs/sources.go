@@ -2,6 +2,7 @@ package certs
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -12,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"pen/proxy/internal/files"
@@ -31,6 +33,8 @@ type sources struct {
 	certificate, key string
 	caFile, caPath   string
 	ocsp             string // may be missing
+	optionalOCSP     bool   // and then there is no warning
+	found            bool   // in a directory of ssl_certificate
 
 	// fallback is the previously loaded certificate and key, used if the files are now missing or
 	// access is denied; nil: there is none.
@@ -41,20 +45,12 @@ type sources struct {
 	defaultCAFile, defaultCAPath string
 }
 
-// mainSources returns the files of the default certificate.
-func mainSources(settings *state.TLS) sources {
-	if settings.Certificate == "" { // all certificates are issued by ACME, or in ssl_sni_path
-		return sources{caFile: settings.CAFile, caPath: settings.CAPath}
-	}
-	return sources{certificate: settings.Certificate, key: settings.Key, caFile: settings.CAFile, caPath: settings.CAPath, ocsp: settings.OCSP}
-}
-
 // namedSources returns the files of a server name in ssl_sni_path.
 func namedSources(settings *state.TLS, name string) sources {
 	base := filepath.Join(settings.SNIPath, name)
 	return sources{
 		certificate: base + ".crt", key: base + ".key", caFile: base + ".ca", ocsp: base + ".ocsp",
-		named: true, defaultCAFile: settings.CAFile, defaultCAPath: settings.CAPath,
+		named: true, optionalOCSP: true, defaultCAFile: settings.CAFile, defaultCAPath: settings.CAPath,
 	}
 }
 
@@ -71,7 +67,7 @@ type bundle struct {
 
 // files are the names of all files, those in a directory included.
 func (src *sources) files() (all []string) {
-	for _, name := range []string{src.certificate, src.key, src.caFile, src.defaultCAFile, src.ocsp} {
+	for _, name := range append([]string{src.certificate, src.caFile, src.defaultCAFile, src.ocsp}, src.keyFiles()...) {
 		if name != "" {
 			all = append(all, name)
 		}
@@ -87,6 +83,26 @@ func (src *sources) files() (all []string) {
 		}
 	}
 	return all
+}
+
+// keyFiles returns where the key may be, apart from the certificate's own file.
+func (src *sources) keyFiles() []string {
+	if src.key != "" || src.certificate == "" {
+		return []string{src.key}
+	}
+	return []string{src.certificate + ".key", strings.TrimSuffix(src.certificate, filepath.Ext(src.certificate)) + ".key"}
+}
+
+// keyFile returns the file with the key, given the content of the certificate's file.
+func (src *sources) keyFile(cert []byte) string {
+	if !bytes.Contains(cert, []byte("PRIVATE KEY-----")) {
+		for _, name := range src.keyFiles() {
+			if _, err := os.Stat(name); err == nil {
+				return name
+			}
+		}
+	}
+	return cmp.Or(src.key, src.certificate)
 }
 
 // stamps returns the current stamps of the files; a change calls for a reload.
@@ -130,11 +146,10 @@ func (src *sources) pair() (pair tls.Certificate, faults []error, err error) {
 	if err != nil {
 		return pair, nil, err
 	}
-	key, from := cert, src.certificate
-	if src.key != "" {
-		from = src.key
+	key, from := cert, src.keyFile(cert)
+	if from != src.certificate {
 		var more []error
-		if key, more, err = readPEM(src.key); err != nil {
+		if key, more, err = readPEM(from); err != nil {
 			return pair, nil, err
 		}
 		faults = append(faults, more...)

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
 	"sync/atomic"
 
 	"pen/internal/base/ciphers"
@@ -27,7 +26,7 @@ type Store struct {
 	set     state.TLS
 	keys    *Tickets
 
-	main        *watchedCert // the default certificate; nil: none could be loaded
+	main        *certList // of ssl_certificate; nil: none could be loaded
 	certsByName cache
 	issued      atomic.Pointer[issuedNames] // nil: none
 }
@@ -35,9 +34,9 @@ type Store struct {
 // ErrNoCertificate fails the handshakes of a service whose certificate cannot be loaded.
 var ErrNoCertificate = errors.New("no certificate")
 
-// New reads the files that the settings name. If the certificate's files are missing or access is
-// denied, it uses fallback, unless that is nil.
-func New(log *slog.Logger, sv *state.Service, keys *Tickets, fallback *tls.Certificate) (*Store, error) {
+// New reads the files that the settings name. If a certificate's files are missing or access is
+// denied, it uses what previous has read from them, unless that is nil.
+func New(log *slog.Logger, sv *state.Service, keys *Tickets, previous *Store) (*Store, error) {
 	t := NewRejecting(log, sv, keys)
 	if !sv.TLS.Enabled() {
 		return nil, errors.New("ssl_certificate is not set")
@@ -50,12 +49,10 @@ func New(log *slog.Logger, sv *state.Service, keys *Tickets, fallback *tls.Certi
 			return nil, fmt.Errorf("ssl_sni_path: %w", err)
 		}
 	}
-	main := &watchedCert{sources: mainSources(&sv.TLS)}
-	main.sources.fallback = fallback
-	if err := main.load(t, ""); err != nil {
+	main, err := newCertList(t, previous)
+	if err != nil {
 		return nil, err
 	}
-	main.sources.fallback = nil
 	t.main = main
 	return t, nil
 }
@@ -64,7 +61,8 @@ func New(log *slog.Logger, sv *state.Service, keys *Tickets, fallback *tls.Certi
 // fall back to plain text.
 func NewRejecting(log *slog.Logger, sv *state.Service, keys *Tickets) *Store {
 	t := &Store{service: sv.Name, log: log, set: sv.TLS, keys: keys}
-	t.Config = &tls.Config{MinVersion: minVersion, GetConfigForClient: t.configForClient}
+	t.Config = t.baseConfig() // versions and ciphers decide which certificate suits a client
+	t.Config.GetConfigForClient = t.configForClient
 	return t
 }
 
@@ -88,21 +86,18 @@ func (l *loadedCert) withTicketKeys(ring *Tickets) *tls.Config {
 	return l.config
 }
 
-// Certificate returns the certificate of the service as it was read last, if these settings
-// name the same files; nil: they do not, or there is none.
-func (t *Store) Certificate(settings *state.TLS) *tls.Certificate {
-	if t == nil || t.main == nil || settings.Certificate == "" || t.set.Certificate != settings.Certificate || t.set.Key != settings.Key {
+// listed returns the certificates of ssl_certificate as they were read last, or nil. t may be nil.
+func (t *Store) listed() *certIndex {
+	if t == nil || t.main == nil {
 		return nil
 	}
-	c := t.main.loaded.Load().config.Certificates[0]
-	c.Certificate, c.OCSPStaple = slices.Clip(c.Certificate), nil
-	return &c
+	return t.main.index.Load()
 }
 
 // Check returns an error if this machine cannot serve TLS with a service's settings, for example
-// because a file is unreadable or the key does not match. For fallback see New.
-func Check(sv *state.Service, fallback *tls.Certificate) error {
-	_, err := New(slog.New(slog.DiscardHandler), sv, &Tickets{}, fallback)
+// because a file is unreadable or the key does not match. For previous see New.
+func Check(sv *state.Service, previous *Store) error {
+	_, err := New(slog.New(slog.DiscardHandler), sv, &Tickets{}, previous)
 	return err
 }
 

@@ -312,7 +312,10 @@ func (s *server) passes() {
 		w.checked = w.checked.Add(-checkEvery)
 		w.mu.Unlock()
 	}
-	back(tr.main)
+	tr.main.checked = time.Time{}
+	for _, w := range tr.listed().all {
+		back(w)
+	}
 	for _, w := range tr.certsByName.all() {
 		back(w)
 	}

@@ -14,22 +14,24 @@ import (
 // minVersion is the oldest version of TLS that a client may speak.
 const minVersion = tls.VersionTLS12
 
-// newLoadedCert makes a certificate ready for use. name is its file name in ssl_sni_path, or empty
-// for the default certificate.
-func (t *Store) newLoadedCert(b *bundle, name string) *loadedCert {
+// baseConfig returns a configuration with the service's versions and ciphers.
+func (t *Store) baseConfig() *tls.Config {
 	suites, _ := ciphers.Parse(t.set.Ciphers) // validated by New
-	cfg := &tls.Config{
-		Certificates: []tls.Certificate{b.certificate},
-		MinVersion:   minVersion,
-		CipherSuites: suites,
-		ClientCAs:    b.authorities,
-	}
+	cfg := &tls.Config{MinVersion: minVersion, CipherSuites: suites}
 	switch t.set.Versions {
 	case state.TLSNot12:
 		cfg.MinVersion = tls.VersionTLS13
 	case state.TLSNot13:
 		cfg.MaxVersion = tls.VersionTLS12
 	}
+	return cfg
+}
+
+// newLoadedCert makes a certificate ready for use. name is its file name in ssl_sni_path, or empty
+// for those of ssl_certificate.
+func (t *Store) newLoadedCert(b *bundle, name string) *loadedCert {
+	cfg := t.baseConfig()
+	cfg.Certificates, cfg.ClientCAs = []tls.Certificate{b.certificate}, b.authorities
 	switch t.set.Client {
 	case state.ClientCertificateRequest:
 		cfg.ClientAuth = tls.VerifyClientCertIfGiven

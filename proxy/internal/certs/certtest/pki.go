@@ -51,6 +51,12 @@ func Sign(t testing.TB, c *x509.Certificate, by *Cert) *Cert {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return SignKey(t, c, key, by)
+}
+
+// SignKey is Sign with a given key.
+func SignKey(t testing.TB, c *x509.Certificate, key crypto.Signer, by *Cert) *Cert {
+	t.Helper()
 	c.SerialNumber = big.NewInt(serial.Add(1))
 	c.NotBefore = time.Now().Add(-time.Hour)
 	if c.NotAfter.IsZero() {

@@ -1,0 +1,184 @@
+package certs
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pen/proxy/internal/files"
+	"pen/state"
+)
+
+// maxListed bounds the certificates of ssl_certificate. All their files are checked once a second.
+const maxListed = 1024
+
+// certList has the certificates of ssl_certificate, and follows the directories among its paths.
+type certList struct {
+	index atomic.Pointer[certIndex]
+
+	mu      sync.Mutex // held while the files are checked; guards what follows
+	checked time.Time
+	stamps  []files.Stamp // of the paths, certificates and keys that index was made from
+}
+
+// Files returns the certificate files that ssl_certificate stands for now, and the directories that
+// cannot be read.
+func Files(settings *state.TLS) (all []string) {
+	for _, path := range settings.CertificatePaths() {
+		names, err := filesAt(path, nil)
+		if all = append(all, names...); err != nil {
+			all = append(all, path)
+		}
+	}
+	return all
+}
+
+// listSources returns the files of each certificate of ssl_certificate, as far as it can despite an
+// error. known may be nil.
+func listSources(settings *state.TLS, known *certIndex) (all []sources, err error) {
+	paths := settings.CertificatePaths()
+	if len(paths) == 0 { // all certificates are issued by ACME, or in ssl_sni_path
+		return []sources{{caFile: settings.CAFile, caPath: settings.CAPath}}, nil
+	}
+	for i, path := range paths {
+		names, listErr := filesAt(path, known)
+		err = cmp.Or(err, listErr)
+		for _, name := range names {
+			src := sources{certificate: name, caFile: settings.CAFile, caPath: settings.CAPath, found: name != path}
+			if i == 0 && !src.found {
+				src.key, src.ocsp = settings.Key, settings.OCSP
+			}
+			if src.ocsp == "" && name != settings.Certificate {
+				src.ocsp, src.optionalOCSP = name+".ocsp", true
+			}
+			all = append(all, src)
+		}
+	}
+	switch {
+	case len(all) > maxListed:
+		return all[:maxListed], fmt.Errorf("%d certificates are more than %d: ssl_sni_path has no limit", len(all), maxListed)
+	case len(all) == 0 && err == nil:
+		err = fmt.Errorf("read %s: has no certificate file (*%s)", paths[0], strings.Join(certificateSuffixes, ", *"))
+	}
+	return all, err
+}
+
+// certificateSuffixes leave out keys, backups and the temporary files of tools.
+var certificateSuffixes = []string{".pem", ".crt", ".rsa", ".ecdsa"}
+
+// filesAt returns the certificate files of a directory, or else path itself. A directory that is out
+// of reach, as after dropping privileges, still has its known files.
+func filesAt(path string, known *certIndex) (names []string, _ error) {
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		if names = known.filesIn(path); len(names) > 0 {
+			return names, nil
+		}
+		if isDirectory(path) == nil {
+			return nil, files.Error(path, err)
+		}
+		return []string{path}, nil
+	}
+	for _, e := range entries {
+		if name := e.Name(); !e.IsDir() && name[0] != '.' && slices.Contains(certificateSuffixes, filepath.Ext(name)) {
+			names = append(names, filepath.Join(path, name))
+		}
+	}
+	return names, nil
+}
+
+// newCertList reads the files. A bad file in a directory is left out unless no other is good, so
+// that one site does not keep the others from starting. For previous see New.
+func newCertList(t, previous *Store) (*certList, error) {
+	known := previous.listed()
+	all, err := listSources(&t.set, known)
+	if err != nil {
+		return nil, err
+	}
+	list := &certList{checked: time.Now(), stamps: listStamps(&t.set, all)}
+	var certs []*watchedCert
+	var skipped []error
+	for _, src := range all {
+		w := &watchedCert{sources: src}
+		w.sources.fallback = known.pairOf(&src)
+		switch err := w.load(t, ""); {
+		case err == nil:
+			w.sources.fallback, certs = nil, append(certs, w)
+		case src.found:
+			skipped = append(skipped, err)
+		default:
+			return nil, err
+		}
+	}
+	if len(certs) == 0 {
+		return nil, skipped[0]
+	}
+	t.logWarnings(skipped)
+	list.index.Store(newCertIndex(certs))
+	return list, nil
+}
+
+func listStamps(settings *state.TLS, all []sources) []files.Stamp {
+	names := settings.CertificatePaths()
+	for i := range all {
+		names = append(append(names, all[i].certificate), all[i].keyFiles()...)
+	}
+	return files.Stamps(names...)
+}
+
+// latest returns the index, which is kept up to date in the manner of watchedCert.latest.
+func (c *certList) latest(t *Store) *certIndex {
+	if c.mu.TryLock() {
+		defer c.mu.Unlock()
+		if time.Since(c.checked) >= checkEvery {
+			t.logNotReloaded(errors.Join(c.update(t, false)...))
+		}
+	}
+	return c.index.Load()
+}
+
+// reload checks all files now, and retries those that failed before.
+func (c *certList) reload(t *Store) []error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.update(t, true)
+}
+
+// update reads new and changed files, and drops the certificates that have left a directory, unless
+// none would remain. The caller holds mu.
+func (c *certList) update(t *Store, force bool) []error {
+	old := c.index.Load()
+	all, err := listSources(&t.set, old)
+	stamps := listStamps(&t.set, all)
+	if c.checked = time.Now(); !force && files.Same(stamps, c.stamps) {
+		return nil
+	}
+	c.stamps = stamps
+	errs := []error{err}
+	var certs []*watchedCert
+	for _, src := range all {
+		w := old.byFile[src.certificate]
+		if w != nil {
+			errs = append(errs, w.reload(t, ""))
+		} else {
+			w = &watchedCert{sources: src}
+			if err := w.load(t, ""); err != nil {
+				errs = append(errs, err)
+				continue
+			}
+			t.log.Info("certificate added", "service", t.service, "file", src.certificate)
+		}
+		certs = append(certs, w)
+	}
+	if len(certs) > 0 {
+		c.index.Store(newCertIndex(certs))
+	}
+	return slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+}
