@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"pen/internal/base/textfmt"
@@ -234,8 +235,10 @@ func appendJSON(b []byte, s string) []byte {
 		switch {
 		case r == '"' || r == '\\':
 			b = append(b, '\\', byte(r))
-		case r < ' ' || r == 0x7f || r == utf8.RuneError || r == '\u2028' || r == '\u2029':
-			b = append(b, '\\', 'u', hex[r>>12&15], hex[r>>8&15], hex[r>>4&15], hex[r&15])
+		case r == utf8.RuneError || !strconv.IsPrint(r): // a terminal would obey controls and direction marks
+			for _, u := range utf16.AppendRune(make([]uint16, 0, 2), r) {
+				b = append(b, '\\', 'u', hex[u>>12], hex[u>>8&15], hex[u>>4&15], hex[u&15])
+			}
 		default:
 			b = utf8.AppendRune(b, r)
 		}

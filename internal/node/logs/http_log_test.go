@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"pen/internal/base/spool"
@@ -41,7 +42,7 @@ func TestHTTPLine(t *testing.T) {
 
 // No host or path can add a line, or make one too long to be written.
 func FuzzHTTPLine(f *testing.F) {
-	f.Add([]byte("shop.example"), []byte("/a\nb \"c\" \\ \x00\u2028"))
+	f.Add([]byte("shop.example"), []byte("/a\nb \"c\" \\ \x00\u2028\u009b\u202e\U000e0001"))
 	f.Add(bytes.Repeat([]byte{0xff}, 255), bytes.Repeat([]byte{0xff}, 300))
 	f.Fuzz(func(t *testing.T, host, path []byte) {
 		r := httpRecord()
@@ -52,6 +53,9 @@ func FuzzHTTPLine(f *testing.F) {
 			line := form.appendHTTP(nil, r)
 			if len(line) > spool.MaxLine || bytes.IndexByte(line, '\n') != len(line)-1 || !utf8.Valid(line) {
 				t.Fatalf("%d bytes: %q", len(line), line)
+			}
+			if bytes.ContainsFunc(line[:len(line)-1], func(r rune) bool { return !unicode.IsPrint(r) }) {
+				t.Fatalf("an unprintable character in %q", line)
 			}
 			var read struct{ Path string }
 			if asJSON && (json.Unmarshal(line, &read) != nil || utf8.Valid(r.Path) && read.Path != string(r.Path)) {
