@@ -102,6 +102,7 @@ const (
 	NoRoute                        // no route matches the requested name and path
 	Misdirected                    // a request for another service than that of the handshake
 	ServiceFull                    // the target service of a route was at conn_max
+	Banned                         // by the ban command
 	ACMECrowded                    // too many concurrent ACME challenge requests
 	ACMEChallenge                  // an ACME challenge was answered
 	Redirected                     // by redirect
@@ -120,6 +121,7 @@ const (
 	ListenerClosed                 // a flow, or a connection whose virtual address was removed
 	ServerDown                     // on_down reset
 	Responded                      // by respond
+	Maintenance                    // by maintenance
 	ResponseTimeout                // the server's response was late
 	Stalled                        // it had stalled longest when the memory for buffers was used up
 	causes
@@ -140,7 +142,7 @@ var causeNames = [causes]string{
 	BadRequest: "bad_request", RequestTimeout: "http_timeout", RequestCrowded: "http_crowded",
 	NodeStandsBy: "standby", ClosedByOperator: "operator", ShutDown: "shutdown", ServerUnreachable: "server_unreachable",
 	Moved: "moved", Evicted: "evicted", ListenerClosed: "listener_closed", ServerDown: "server_down",
-	Responded: "respond", ResponseTimeout: "response_timeout", Stalled: "stalled",
+	Responded: "respond", ResponseTimeout: "response_timeout", Stalled: "stalled", Banned: "banned", Maintenance: "maintenance",
 }
 
 // causeOfSelection returns why a selection found no server for the client.

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"net/http"
 	"net/netip"
 	"time"
 
@@ -21,8 +22,8 @@ type ClientInfo struct {
 	NextReason string // why that one: roundrobin, hash, weight, prio, known, follow, failover, emergency, abuse, denied, none
 
 	// Refusal is why a new connection from the client would be refused now, or would have to wait:
-	// denied, client_conn_max, client_rate, full, all_down, servers_full, no_server. Empty if it
-	// would be served.
+	// banned, denied, client_conn_max, client_rate, maintenance, respond, full, all_down, servers_full,
+	// no_server. Empty if it would be served.
 	Refusal string
 	// Refused is the client's latest refusal. It is zero if unknown: only the last client refused
 	// for each reason is remembered.
@@ -67,10 +68,16 @@ func (p *Proxy) FindClient(service string, client netip.Addr) (w ClientInfo, ok 
 func (f *frontend) previewRefusal(e *engine, client netip.Addr, why affinity.Reason) string {
 	limit := f.previewLimits(client)
 	switch {
+	case f.backend.Banned(client):
+		return Banned.String()
 	case limit != causeUnset:
 		return limit.String()
 	case why == affinity.ByDenial:
 		return backend.RefusedACL.String()
+	case f.inMaintenance(client):
+		return Maintenance.String()
+	case f.settings.Load().HTTP.Respond >= http.StatusBadRequest && f.router.Load() == nil && f.backend.Permits(f.settings.Load().ClientACL, client):
+		return Responded.String()
 	case f.backend.RefusesAllDown(client):
 		return backend.RefusedAllDown.String()
 	case e.isFull(f):

@@ -56,8 +56,11 @@ func (f *frontend) countedClients(client netip.Addr) *clientCounts {
 }
 
 // admitClient counts a new connection of a client and returns the table that counts it. If the
-// client is over a limit, it returns the cause instead.
+// client is banned or over a limit, it returns the cause instead.
 func (f *frontend) admitClient(client netip.Addr, now time.Time) (*clientCounts, Cause) {
+	if f.backend.Banned(client) {
+		return nil, f.reject(Banned, client)
+	}
 	counts := f.countedClients(client)
 	if counts == nil {
 		return nil, causeUnset

@@ -99,6 +99,7 @@ func (p *Proxy) Configure(view *state.View) error {
 		}
 	}
 	p.retireUnused(all, used)
+	p.engine.enforceBans(p.acls.Bans)
 	p.engine.resetOnRemoved(wereVirtual)
 	return errors.Join(errs...)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
+	"pen/proxy/internal/acl"
 	"pen/proxy/internal/localports"
 	"pen/proxy/internal/sock"
 )
@@ -29,7 +30,8 @@ type engine struct {
 	sharedPorts    localports.Shared // of the virtual addresses
 	sources        sources
 	hooks          atomic.Pointer[Hooks] // never nil
-	dump           atomic.Uint32         // a Dump
+	bans           atomic.Pointer[acl.Bans]
+	dump           atomic.Uint32 // a Dump
 	survival       survivalTable
 	challenges     challenges
 	handshakeQueue handshakeQueue

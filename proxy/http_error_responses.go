@@ -22,7 +22,7 @@ var (
 func (f *frontend) refusalResponse(entry *frontend, why Cause) ownResponse {
 	r := ownResponse{Response: serversBusy, service: f, cause: why}
 	switch page := cmp.Or(f.errorPage.Load(), entry.errorPage.Load()); {
-	case why == ClientDenied, why == NoAbuseServer:
+	case why == ClientDenied, why == NoAbuseServer, why == Banned:
 		r.Response = forbidden
 	case why == ClientConnMax, why == ClientRate:
 		r.Response = overLimit

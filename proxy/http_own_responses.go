@@ -43,7 +43,7 @@ func faultResponse(f *frontend, fault http1.Fault) ownResponse {
 // report counts and logs r if it is an error. v is the request's server, or nil.
 func (r ownResponse) report(client netip.Addr, v *backend.Server, now time.Time) {
 	i := slices.Index(ownStatuses[:], r.Status)
-	if i < 0 || r.cause == Responded {
+	if i < 0 || r.cause == Responded || r.cause == Maintenance {
 		return
 	}
 	f, own := r.service, &r.service.ownResponses[i]

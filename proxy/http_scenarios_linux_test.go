@@ -67,6 +67,35 @@ var httpScenarios = []httpScenario{
 		s.want(s.do("GET", path+"other", nil), "200 own")
 		s.want(s.do("GET", path+"token", nil), "200 token.key") // last, since HTTP/1 closes after it
 	}},
+	{name: "routes by an exact path and by a suffix", run: func(s *httpRig) {
+		own := s.own()
+		s.route("*=/up", "probe", s.newSite("probe").address)
+		s.route("*/*.php", "php", s.newSite("php").address)
+		s.want(s.do("GET", "/up?a.php", nil), "200 probe")
+		s.want(s.do("GET", "/up/a.php?b", nil), "200 php")
+		s.wantServer(own)
+		s.want(s.do("GET", "/a.ph%70", nil)[:3], "400")
+	}},
+	{name: "maintenance covers kept connections and routes, but no ACME challenge", run: func(s *httpRig) {
+		const challenge = "/.well-known/acme-challenge/"
+		s.own()
+		s.text(state.OptMaintenance, "on")
+		s.want(s.do("GET", "/", nil)[:3], "503")
+		s.route("*/.well-known", "own", s.newSite("own").address)
+		for path, want := range map[string]string{"token": "200", "other": "200", "../x": "503", "other?x": "503"} {
+			s.client = s.newClient()
+			s.want(s.do("GET", challenge+path, nil)[:3], want)
+		}
+		s.want(fmt.Sprint(s.Stats("").HTTP.OwnResponses[503]), "0")
+	}},
+	{name: "a ban ends a response in progress", run: func(s *httpRig) {
+		body := s.stream()
+		s.apply(banOps("127.0.0.1/32", state.Forever)...)
+		if _, err := io.ReadAll(body); err == nil || s.requests.Err() != nil {
+			s.t.Errorf("the response ends with %v, want a reset", err)
+		}
+		s.want(s.do("GET", "/", nil), "error")
+	}},
 	{name: "a server that refuses connections is skipped", run: func(s *httpRig) {
 		s.route("*/api", "api", refusing(s.t), s.newSite("api").address, refusing(s.t))
 		s.route("*/away", "away", refusing(s.t))

@@ -32,6 +32,9 @@ func (e *engine) inherit(services map[string]*frontend) {
 	if len(promoted) > 0 {
 		e.inheritPromoted(promoted, services, loops) // last, since it may keep the loops busy
 	}
+	for _, l := range e.runningLoops() {
+		l.post((*loop).closeBanned) // the previous holder may have failed before it did so
+	}
 }
 
 // inheritPromoted publishes the connections, and shares them out among the loops.

@@ -59,7 +59,8 @@ func (f *frontend) hasClients() bool { return len(f.listenersInUse()) > 0 || f.r
 
 // dispatches reports whether f's handling of a request depends on its name or path.
 func (f *frontend) dispatches() bool {
-	return f.router.Load() != nil || f.acmeDir.Load() != nil || f.httpChallenges.Load() != nil || answers(&f.settings.Load().HTTP)
+	h := &f.settings.Load().HTTP
+	return f.router.Load() != nil || f.acmeDir.Load() != nil || f.httpChallenges.Load() != nil || answers(h) || h.Maintenance.On
 }
 
 // answers reports whether a service answers some or all requests itself.
@@ -131,6 +132,9 @@ func (f *frontend) dispatch(from requester, head []byte) destination {
 		if named, _, _ := f.serviceFor(from.addr, from.boundTo, target.Path); named != to {
 			return destination{cause: Misdirected, response: misdirected}
 		}
+	}
+	if d, ok := to.maintenanceAnswer(f, from.addr, &target); ok {
+		return d
 	}
 	switch settings := &to.settings.Load().HTTP; {
 	case settings.RedirectPort != 0 && !from.secure:

@@ -279,6 +279,7 @@ func TestPromotedConnectionIsEndedForBothPeers(t *testing.T) {
 	t.Parallel()
 	for why, end := range map[Cause]func(*survivor){
 		ClosedByOperator: func(n *survivor) { n.CloseServer("", 0) },
+		Banned:           func(n *survivor) { n.apply(banOps("0.0.0.0/0", state.Forever)...) },
 		Idle:             func(n *survivor) { n.set(state.OptIdle, state.Int(1)) },
 		ShutDown:         (*survivor).ResetPromoted,
 		ServerDown: func(n *survivor) {

@@ -38,6 +38,10 @@ func (d *viewDraft) apply(o Op) error {
 		return d.appendNamedACL(u)
 	case RemoveNamedACL:
 		return d.removeNamedACL(u)
+	case RemoveACLEntry:
+		return d.removeACLEntry(u)
+	case SetBan:
+		return d.setBan(u)
 	case Visits:
 		return d.visits(u)
 	case SetSeed:

@@ -122,6 +122,12 @@ var opCodecs = [...]func(*coder, Op) Op{
 		c.entry(&o.Entry)
 	}),
 	opRemoveNamedACL: typedCodec(func(c *coder, o *RemoveNamedACL) { c.text(&o.Name) }),
+	opRemoveACLEntry: typedCodec(func(c *coder, o *RemoveACLEntry) {
+		c.int(&o.List.Number)
+		c.text(&o.List.Name)
+		c.entry(&o.Entry)
+	}),
+	opSetBan: typedCodec((*coder).setBan),
 	opVisits: typedCodec(func(c *coder, o *Visits) {
 		c.uint32(&o.Service)
 		c.visits(&o.Clients)

@@ -46,6 +46,8 @@ func (o opcode) level() Level {
 		return 3
 	case opSetDiscovery, opSetTarget, opPutCertificate, opSetStrippingRoute, opSetHeader:
 		return 4
+	case opSetBan, opRemoveACLEntry:
+		return 5
 	}
 	return 1
 }

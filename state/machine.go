@@ -146,7 +146,8 @@ type viewDraft struct {
 	copied         map[string]bool // services that are already copies
 	clipped        [ACLs]bool      // lists whose spare capacity was clipped, for a dry run
 	named          bool            // lists with names are already a copy
-	renamedServers []string        // services in which servers got names
+	bansCopied     bool
+	renamedServers []string // services in which servers got names
 	effects        []effect
 }
 

@@ -185,6 +185,8 @@ const (
 	opPutCertificate
 	opSetStrippingRoute
 	opSetHeader
+	opSetBan
+	opRemoveACLEntry
 )
 
 func (AddService) op() opcode     { return opAddService }

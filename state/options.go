@@ -121,6 +121,7 @@ const (
 	OptCookieAttributes Option = 88
 	OptDiscoverKeep     Option = 89 // seconds
 	OptHealthDatabase   Option = 90
+	OptMaintenance      Option = 92
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -278,6 +279,7 @@ var options = [...]option{
 	OptSurvive:       row(4, proxied, boolOption("survive", func(t optionTarget) *bool { return &t.Survive })),
 
 	OptCookieAttributes: row(5, streams, parsedOption("cookie_attributes", ParseCookieAttributes, func(t optionTarget) *CookieAttributes { return &t.HTTP.CookieAttributes })),
+	OptMaintenance:      row(5, streams, parsedOption("maintenance", ParseMaintenance, func(t optionTarget) *Maintenance { return &t.HTTP.Maintenance })),
 	OptDiscoverKeep:     row(5, anyEngine, rangeOption("discover_keep", func(t optionTarget) *int { return &t.DiscoverKeep }, 0, math.MaxInt32)),
 	OptHealthDatabase:   row(5, anyEngine, textOption("health_database", func(t optionTarget) *string { return &t.Health.Database })),
 }

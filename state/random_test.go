@@ -45,7 +45,7 @@ func anyValue(o Option) *rapid.Generator[Value] {
 		case kindBool:
 			return Bool(rapid.Bool().Draw(t, "bool"))
 		case kindText:
-			return Text(rapid.SampledFrom([]string{"", "10.0.0.9", "2001:db8::9", "::ffff:10.0.0.9", "5/10", "24 56", "nonsense"}).Draw(t, "text"))
+			return Text(rapid.SampledFrom([]string{"", "10.0.0.9", "2001:db8::9", "::ffff:10.0.0.9", "5/10", "24 56", "on", "except 1", "/a\n/b", "nonsense"}).Draw(t, "text"))
 		case kindListen:
 			return Bind(Listen{anyText.Draw(t, "text"), netip.AddrPortFrom(anyAddr.Draw(t, "addr"), anyPort.Draw(t, "port"))})
 		}
@@ -81,7 +81,7 @@ var anyOp = rapid.OneOf(
 		return AppendNamedACL{anyListName.Draw(t, "list"), ACLEntry{Permit: rapid.Bool().Draw(t, "permit"), Addr: anyAddr.Draw(t, "addr"), Mask: anyMask.Draw(t, "mask")}}
 	}),
 	op(func(t *rapid.T) SetRoute {
-		patterns := rapid.SampledFrom([]string{"a.test", "A.test.", "*.test/api", "*", "a..test"})
+		patterns := rapid.SampledFrom([]string{"a.test", "A.test.", "*.test/api", "*", "*=/a/", "*/a*.b", "a..test"})
 		return SetRoute{Pattern: patterns.Draw(t, "pattern"), To: rapid.SampledFrom([]string{"", "web", "mail", "no name"}).Draw(t, "to"), Strip: rapid.Bool().Draw(t, "strip")}
 	}),
 	op(func(t *rapid.T) SetHeader {
@@ -92,6 +92,13 @@ var anyOp = rapid.OneOf(
 	}),
 	op(func(t *rapid.T) RemoveNamedACL { return RemoveNamedACL{anyListName.Draw(t, "list")} }),
 	op(func(t *rapid.T) ClearACL { return ClearACL{rapid.IntRange(-1, 10).Draw(t, "list")} }),
+	op(func(t *rapid.T) RemoveACLEntry {
+		return RemoveACLEntry{List{small.Draw(t, "number"), anyListName.Draw(t, "list")}, ACLEntry{Permit: rapid.Bool().Draw(t, "permit"), Addr: anyAddr.Draw(t, "addr")}}
+	}),
+	op(func(t *rapid.T) SetBan {
+		prefix := netip.PrefixFrom(anyAddr.Draw(t, "addr"), rapid.SampledFrom([]int{32, 128}).Draw(t, "bits"))
+		return SetBan{Ban{prefix, anyTime.Draw(t, "until")}, anyTime.Draw(t, "now")}
+	}),
 	anyVisits, anyVisits, anyVisits,
 	op(func(t *rapid.T) Set { return Set{"", OptTracking, Int(rapid.IntRange(0, 30).Draw(t, "tracking"))} }),
 	op(func(t *rapid.T) SetNode {

@@ -197,6 +197,7 @@ type HTTP struct {
 
 	// From level 5 on.
 	CookieAttributes CookieAttributes
+	Maintenance      Maintenance
 }
 
 // Forwarded says what happens to the X-Forwarded-For and X-Forwarded-Proto that a client sends.

@@ -85,7 +85,7 @@ func (s *Snapshot) writeHead(w *blockWriter) {
 
 // writeSettings writes the settings as commands that make them.
 func (s *Snapshot) writeSettings(w *blockWriter) error {
-	ops := slices.Concat(settingsOf(s.view), TargetOps(s.view), marksOf(s.view))
+	ops := slices.Concat(settingsOf(s.view), TargetOps(s.view), marksOf(s.view), MissingBans(&View{}, s.view, 0))
 	ops = append(ops, certificatesOf(s.view)...)
 	for part := range slices.Chunk(ops, 1000) {
 		b, err := Command{Ops: part}.Append([]byte{blockSettings})

@@ -164,6 +164,7 @@ type View struct {
 
 	tickets       []TicketKey   // the newest first
 	certificates  []Certificate // in the order of their names
+	bans          []Ban         // see Bans; some may have ended
 	nextServiceID uint32        // ID of the next new service
 	drained       []string      // ids of nodes, in order
 	requests      []outcome     // the last ones, the newest last

@@ -26,6 +26,7 @@ var (
 // for a malformed reply.
 var replyParsers = map[string]func(reply string) (any, bool){
 	"acl":          accessList,
+	"bans":         rows("bans", banRow),
 	"certificates": rows("certificates", certificateRow),
 	"client":       func(reply string) (any, bool) { return replies.Client(reply) },
 	"cluster":      clusterReply,
@@ -138,6 +139,11 @@ var (
 	recentLine  = regexp.MustCompile(`^(\S*) (connects \d+(?: [a-z_]+ \S+)*)$`)
 	serviceLine = regexp.MustCompile(`^(\S+) listen (.*?) (servers \d+(?: [a-z_]+ \S+)*)$`)
 )
+
+func banRow(line string) (object, bool) {
+	clients, left, ok := strings.Cut(line, " left ")
+	return object{"address": clients, "left": value(left)}, ok
+}
 
 func serverRow(line string) (object, bool) {
 	m := serverLine.FindStringSubmatch(line)

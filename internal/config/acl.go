@@ -88,11 +88,13 @@ func (s *Statement) AsksHits() bool {
 // List is the access list that a statement is about.
 func (s *Statement) List() state.List { return s.Args[0].list() }
 
-func aclOps(s *Statement, _ *environment) ([]state.Op, error) {
+func aclOps(s *Statement, e *environment) ([]state.Op, error) {
 	list := s.Args[0].list()
 	switch {
 	case s.AsksHits():
 		return nil, nil
+	case s.RemovesEntry():
+		return removeEntryOps(s, e.view)
 	case s.No:
 		return []state.Op{clearList(list)}, nil
 	case len(s.Args) == 1:
@@ -133,7 +135,7 @@ func aclReply(s *Statement, v *state.View, _ *Local) string {
 }
 
 func aclCheck(s *Statement) *Error {
-	if s.No || len(s.Args) == 1 || s.AsksHits() {
+	if s.No || len(s.Args) == 1 || s.AsksHits() || s.RemovesEntry() {
 		return nil
 	}
 	if _, err := parseEntry(s.texts(1)); err != nil {
@@ -143,7 +145,7 @@ func aclCheck(s *Statement) *Error {
 }
 
 func aclWarning(s *Statement) (what, want, hint string) {
-	if s.No || len(s.Args) == 1 {
+	if s.No || len(s.Args) == 1 || s.RemovesEntry() {
 		return "", "", ""
 	}
 	return aclEntryWarning(s.texts(1))
@@ -163,7 +165,7 @@ func aclRefuse(s *Statement) *Reply {
 	if l := s.Args[0].list(); l.Name == "" && (l.Number < 0 || l.Number >= state.ACLs) {
 		return &Reply{Log: fmt.Sprintf("add_acl: %d outside (0,%d)", l.Number, state.ACLs)}
 	}
-	if s.No || len(s.Args) == 1 && s.context == InControl || s.AsksHits() {
+	if s.No || len(s.Args) == 1 && s.context == InControl || s.AsksHits() || s.RemovesEntry() {
 		return nil
 	}
 	if _, err := parseEntry(s.texts(1)); err != nil {

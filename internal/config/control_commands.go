@@ -10,6 +10,9 @@ import (
 
 // queryKeywords change no setting. Most are answered by the daemon.
 var queryKeywords = []Keyword{
+	banKeyword,
+	unbanKeyword,
+	notOriginal(queryKeyword("bans", "list the banned addresses, each with the seconds that are left")),
 	certificatesKeyword,
 	clientKeyword,
 	clusterKeyword,

@@ -74,6 +74,8 @@ func Subjects(o state.Op) string {
 		return fmt.Sprint("acl ", o.List)
 	case state.ClearACL:
 		return fmt.Sprint("acl ", o.List)
+	case state.RemoveACLEntry:
+		return "acl " + o.List.String()
 	case state.AppendNamedACL:
 		return "acl " + o.Name
 	case state.RemoveNamedACL:

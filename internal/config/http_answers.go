@@ -28,6 +28,7 @@ var answerKeywords = []Keyword{
 		},
 		reply: queryReply(func(s *state.Settings) string { return redirectText(&s.HTTP) }),
 	},
+	maintenanceKeyword,
 	publicFileKeyword(state.OptErrorPage, "FILE", "page to send when no server is available", Arg{Name: "STATUS", Type: TypeEnum, Among: []string{"503"}}),
 	publicFileKeyword(state.OptACMEDir, "DIR", "serve ACME challenges from DIR/.well-known/acme-challenge on any node"),
 }
@@ -70,6 +71,7 @@ func redirectText(h *state.HTTP) string {
 
 // answers reports responses that no client could get.
 func (c *checks) answers(s *state.Service) {
+	c.maintenance(s)
 	redirect := position{s.Name, "redirect", 0}
 	switch respond := (position{s.Name, "respond", 0}); {
 	case s.HTTP.Respond != 0 && s.HTTP.RedirectTo.URL != "":

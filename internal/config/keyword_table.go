@@ -155,10 +155,16 @@ var serverKeywords = []Keyword{
 var listKeywords = []Keyword{
 	{
 		Name: "acl", Kind: KindReplicated, Negatable: true,
-		Args:        []Arg{listArg, {Name: "ENTRY", Type: TypeEntry}},
-		NoArgs:      []Arg{listArg},
-		Help:        "add an entry to an access list, or show it; no acl: empty the list",
-		details:     []string{"LIST is a number from 0 to 9 or a name that begins with a letter", "the first matching entry decides; if none matches, the result is the opposite of the last entry", "on the control port, LIST hits adds the number of clients that matched each entry"},
+		Args:   []Arg{listArg, {Name: "ENTRY", Type: TypeEntry}},
+		NoArgs: []Arg{listArg},
+		Help:   "add an entry to an access list, or show it; no acl: empty the list",
+		details: []string{
+			"LIST is a number from 0 to 9 or a name that begins with a letter",
+			"the first matching entry decides; if none matches, the result is the opposite of the last entry",
+			"on the control port, LIST hits adds the number of clients that matched each entry",
+			"on the control port, LIST remove [permit|deny] ADDRESS removes an entry",
+			"the only entry is replaced by one for 255.255.255.255, so that other clients are treated as before",
+		},
 		subjectArgs: 1,
 		ops:         aclOps,
 		reply:       aclReply,

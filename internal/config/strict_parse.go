@@ -179,6 +179,9 @@ func (s *Statement) what() string {
 
 // entryLength is how many words an entry of an access list has.
 func entryLength(words []field) int {
+	if words[0].text == "remove" {
+		return len(words) // see removeEntryOps
+	}
 	if len(words) > 2 && strings.ContainsAny(words[1].text, ":/") {
 		return 2
 	}

@@ -17,7 +17,7 @@ var extensionOptions = []state.Option{
 	state.OptServerTLS, state.OptServerTLSCAFile, state.OptServerTLSName,
 	state.OptDirectLink, state.OptTarpit,
 	state.OptForwarded, state.OptHTTPReuse, state.OptHTTPLog, state.OptRedirect, state.OptErrorPage, state.OptACMEDir,
-	state.OptCookie, state.OptCookieAttributes, state.OptRespond, state.OptResponseTimeout,
+	state.OptCookie, state.OptCookieAttributes, state.OptRespond, state.OptMaintenance, state.OptResponseTimeout,
 	state.OptHealth, state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort,
 	state.OptHealthHost, state.OptHealthUser, state.OptHealthDatabase, state.OptHealthPasswordFile, state.OptHealthAllDown,
 	state.OptClientConnMax, state.OptClientRate, state.OptClientPrefix, state.OptClientExempt,
@@ -45,7 +45,7 @@ func optionLine(s *state.Settings, o state.Option) string {
 	}
 	switch {
 	case s.Get(o) == state.Bool(true), o == state.OptHash && s.Hash == state.HashOn,
-		o == state.OptWeightedRoundRobin && s.WeightedRoundRobin == state.WeightedOn:
+		o == state.OptWeightedRoundRobin && s.WeightedRoundRobin == state.WeightedOn, o == state.OptMaintenance && value == "on":
 		return word
 	case s.Get(o) == state.Bool(false), lookup(word, InFile).Negatable && value == unsetSettings.Format(o):
 		return "no " + word

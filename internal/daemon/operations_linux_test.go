@@ -121,6 +121,7 @@ var keywordRows = []keywordRow{
 	{add: "http_log", change: "no http_log", with: "http"},
 	{add: "redirect to https://a.test", change: "redirect to https://b.test 301", with: "http"},
 	{add: "respond 404", change: "respond 410", with: "http"},
+	{add: "maintenance", change: "maintenance except 1", with: "http / " + withLists, except: newLevel},
 	{add: "cookie a", change: "cookie b", with: "http"},
 	{add: "cookie_attributes SameSite=None Path=/a", change: "cookie_attributes Max-Age=60", with: "http / cookie a", except: newLevel},
 	{add: "header request set A b c", change: "header response add A d", with: "http"},
@@ -200,6 +201,11 @@ var commandRows = []commandRow{
 		before: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir / acme a.test", do: "certificates renew a.test",
 		ask: "certificates", want: "a.test service default state missing",
 	},
+	{before: "acl 3 deny 10.0.0.1 / acl 3 deny 10.0.0.2", do: "acl 3 remove 10.0.0.1", check: entries(3, 1), forced: true, except: newLevel},
+	{do: "ban 192.0.2.1 5", ask: "client 192.0.2.1", want: "refusal banned", forced: true, except: newLevel},
+	{before: "ban 2001:db8::/64", do: "unban 2001:db8::/64", ask: "client 2001:db8::1", want: "refusal no", forced: true, notHere: mixed},
+	{before: "ban 192.0.2.2 / timeout 9", do: "revert", ask: "bans", want: "192.0.2.2 left forever", forced: true, notHere: mixed},
+	{before: "ban 192.0.2.3 / cluster backup $DIR/backup / unban 192.0.2.3", do: "cluster restore $DIR/backup", ask: "bans", want: "192.0.2.3", forced: true, notHere: mixed},
 	{do: "close 0", want: "Forcibly closing connection 0"},
 	{do: "connections close client 127.0.0.9", want: "closed 0"},
 	{do: "reload check", want: "no difference"},
@@ -231,7 +237,7 @@ var commandRows = []commandRow{
 
 // withoutRow are the commands that change nothing, and the keywords that only structure a file.
 var withoutRow = []string{
-	"client", "config", "connection", "counters", "diff", "doctor", "events", "facts", "help", "mode", "pid", "recent", "servers", "services", "socket",
+	"bans", "client", "config", "connection", "counters", "diff", "doctor", "events", "facts", "help", "mode", "pid", "recent", "servers", "services", "socket",
 	"cluster", "cluster diff", "cluster digest", "cluster json", "cluster log",
 	"cluster force", // every row tries it on the survivor
 	"defaults",
@@ -239,6 +245,10 @@ var withoutRow = []string{
 
 func exists(file string) func(*world) bool {
 	return func(w *world) bool { _, err := os.Stat(w.expand(file)); return err == nil }
+}
+
+func entries(list, want int) func(*world) bool {
+	return func(w *world) bool { return len(w.nodes[0].state.View().ACL[list].Entries) == want }
 }
 
 func drained(want bool) func(*world) bool {

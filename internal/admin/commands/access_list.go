@@ -3,8 +3,11 @@ package commands
 import (
 	"context"
 	"fmt"
+	"net/netip"
+	"slices"
 
 	"pen/internal/config"
+	"pen/state"
 )
 
 // accessList answers `acl LIST` as the original does, and `acl LIST hits` with the number of
@@ -37,4 +40,55 @@ func (h *Handler) accessList(ctx context.Context, r request) error {
 	fmt.Fprintf(r.w, "acl %v others hits %d\n", name, others)
 	h.writeStandbyNote(r.w)
 	return nil
+}
+
+// warnOfLists adds a warning to the reply for each access list with which a command has locked
+// everybody out, or whose verdict on unlisted clients it has reversed.
+func warnOfLists(r request, before, after *state.View) {
+	edits := r.name() == "acl" && !r.No && !r.AsksValue() && !r.AsksHits()
+	selects := (r.name() == "client_acl" || r.name() == "control_acl") && !r.AsksValue()
+	if readsFile := r.canBeForced() && r.Keyword.Kind == config.KindRead; !edits && !selects && !readsFile {
+		return
+	}
+	used, usedBefore := admissionLists(after), admissionLists(before)
+	lists := used
+	if edits || selects {
+		lists = []state.List{r.List()}
+	}
+	for _, l := range lists {
+		was, is, who := before.List(l), after.List(l), lockedOut(after, l)
+		switch {
+		case who != "" && (edits || selects || who != lockedOut(before, l) || !slices.Contains(usedBefore, l)):
+			fmt.Fprintf(r.w, "warning: access list %v now denies %s\n", l, who)
+		case !edits || was == nil || is == nil || len(was.Entries) == 0 || was.PermitsByDefault() == is.PermitsByDefault():
+		case is.PermitsByDefault() && r.RemovesEntry():
+			fmt.Fprintf(r.w, "warning: access list %v now permits every client that no entry matches, because its last entry denies\n", l)
+		case !is.PermitsByDefault() && (r.RemovesEntry() || slices.Contains(used, l)):
+			fmt.Fprintf(r.w, "warning: access list %v now denies every client that no entry matches, because its last entry permits\n", l)
+		}
+	}
+}
+
+// lockedOut says whom a list denies without exception, or returns "".
+func lockedOut(v *state.View, l state.List) string {
+	switch {
+	case !v.DeniesFamily(l, netip.IPv4Unspecified()):
+		return ""
+	case v.DeniesAll(l):
+		return "everybody"
+	case v.List(l).PermitsByDefault(): // otherwise it is a list of IPv6 clients
+		return "every IPv4 client"
+	}
+	return ""
+}
+
+// admissionLists returns the lists that client_acl and control_acl name.
+func admissionLists(v *state.View) []state.List {
+	all := []state.List{v.Global.ControlACL}
+	for _, s := range v.Services {
+		if !slices.Contains(all, s.ClientACL) {
+			all = append(all, s.ClientACL)
+		}
+	}
+	return all
 }

@@ -27,11 +27,11 @@ func (h *Handler) Forbidden() uint64 { return h.forbidden.Load() }
 // command is restricted by default.
 func (h *Handler) levelFor(r request) control.Level {
 	switch r.name() {
-	case "client", "config", "connection", "counters", "diff", "doctor", "events", "facts", "help", "mode", "pid",
+	case "bans", "client", "config", "connection", "counters", "diff", "doctor", "events", "facts", "help", "mode", "pid",
 		"recent", "servers", "services", "socket", "status",
 		"cluster", "cluster diff", "cluster digest", "cluster json", "cluster log":
 		return control.Read
-	case "close", "reopen", "cluster close", "cluster rehearse", "cluster transfer", "cluster undrain":
+	case "ban", "unban", "maintenance", "close", "reopen", "cluster close", "cluster rehearse", "cluster transfer", "cluster undrain":
 		return control.Operate
 	case "cluster drain":
 		if r.arg(1) == "check" {

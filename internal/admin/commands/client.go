@@ -66,7 +66,11 @@ func (h *Handler) writeClient(w *bufio.Writer, s *state.Service, address netip.A
 		fmt.Fprintf(w, " used %d connects %d sx %d rx %d", max(now-found.Used, 0)/1000, found.Connects, found.Sent, found.Received)
 	}
 	fmt.Fprintf(w, " conn %d", found.Current+len(elsewhere))
-	if !config.Direct(s) { // direct server return chooses per packet, see direct.Choice
+	switch {
+	case slices.Contains([]string{"banned", "maintenance", "respond"}, found.Refusal):
+		w.WriteString(" next none why none")
+		h.writeRefusal(w, s, address, &found)
+	case !config.Direct(s): // direct server return chooses per packet, see direct.Choice
 		fmt.Fprintf(w, " next %s why %s", slotText(found.Next), found.NextReason)
 		h.writeRefusal(w, s, address, &found)
 	}
@@ -115,6 +119,12 @@ func (h *Handler) writeRefusal(w *bufio.Writer, s *state.Service, client netip.A
 		fmt.Fprintf(w, " limit %d", limits.ConnMax)
 	case "client_rate":
 		fmt.Fprintf(w, " limit %d/%d", limits.Rate.N, limits.Rate.Seconds)
+	case "banned":
+		if b, ok := h.banOf(netip.PrefixFrom(client, client.BitLen())); ok {
+			fmt.Fprintf(w, " ban %s ban_left %s", b.Clients(), secondsLeft(b))
+		}
+	case "respond":
+		fmt.Fprintf(w, " status %d", s.HTTP.Respond)
 	case "denied":
 		fmt.Fprintf(w, " list %v", s.ClientACL)
 		if list := h.State.View().List(s.ClientACL); list != nil {

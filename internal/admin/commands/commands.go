@@ -179,6 +179,7 @@ type word struct {
 // words is the table of all such commands, including the subcommands of `cluster`.
 var words = map[string]word{
 	"acl":          {do: (*Handler).accessList},
+	"bans":         {do: (*Handler).bans, settings: true},
 	"certificates": {do: (*Handler).certificates, settings: true},
 	"client":       {do: (*Handler).client, settings: true},
 	"close":        {do: (*Handler).closeConnection},
@@ -203,6 +204,7 @@ var words = map[string]word{
 	"services":     {do: (*Handler).services, settings: true},
 	"socket":       {do: (*Handler).socket},
 	"status":       {do: (*Handler).status},
+	"unban":        {do: (*Handler).unbanned},
 	"upgrade":      {do: (*Handler).upgrade},
 	"write":        {do: (*Handler).write, settings: true},
 
@@ -273,7 +275,10 @@ func (h *Handler) Handle(ctx context.Context, from control.Peer, line string, w 
 	r := request{Statement: s, by: "control " + cmp.Or(from.Name, from.String()), w: b, input: control.Input(w), force: force}
 	err := h.authorize(from, r)
 	if err == nil {
-		err = h.execute(ctx, r)
+		before := h.State.View()
+		if err = h.execute(ctx, r); err == nil {
+			warnOfLists(r, before, h.State.View())
+		}
 	}
 	if err == nil && from.Name != "" && h.levelFor(r) > control.Read {
 		h.Log.Info("asked for by a token", "name", from.Name, "command", line, "peer", from)

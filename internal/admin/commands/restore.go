@@ -58,7 +58,7 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	}
 	have, skipsClients := h.State.View(), head.Clients && r.force
 	head.Clients = head.Clients && !skipsClients
-	ops := state.Diff(have, v)
+	ops := append(state.Diff(have, v), state.MissingBans(have, v, state.At(time.Now()))...)
 	changes, clients, left := len(ops), 0, 0
 	certificates, undecryptable := h.Certificates.Restore(have, v)
 	ops = append(ops, certificates...)

@@ -64,6 +64,7 @@ var refusalTexts = map[string]string{
 	"no_route":        "no route has the name and path that it asks for",
 	"misdirected":     "it asks for a name of another service than in its TLS handshake",
 	"service_full":    "the service has no free connection slot",
+	"banned":          "the address is banned",
 	"acme_crowded":    "too many challenges of ACME are asked for",
 	"proxy_header":    "it sent no PROXY header, or a bad one",
 	"proxy_timeout":   "its PROXY header took too long",

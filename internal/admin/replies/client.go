@@ -79,6 +79,15 @@ func refusalText(s Object) string {
 			return fmt.Sprintf("would be refused now: access list %v has %q", s["list"], strings.ReplaceAll(entry, "_", " "))
 		}
 		return fmt.Sprintf("would be refused now: access list %v does not permit it", s["list"])
+	case "banned":
+		if s["ban_left"] == "forever" {
+			return fmt.Sprintf("would be refused now: %v is banned until penctl unban", s["ban"])
+		}
+		return fmt.Sprintf("would be refused now: %v is banned for another %s", s["ban"], Span(s["ban_left"]))
+	case "maintenance":
+		return "would get status 503 now: the service is in maintenance"
+	case "respond":
+		return fmt.Sprintf("would get status %v now: the service has respond", s["status"])
 	case "firewall":
 		return "would get no response now: the firewall drops the service's port; see penctl doctor"
 	case "full":

@@ -15,6 +15,8 @@ import (
 // Lists are the access lists of a view, compiled so that the cost of a lookup does not depend on
 // their length. They are immutable; only the GeoIP database behind them can change.
 type Lists struct {
+	Bans *Bans
+
 	numbered [state.ACLs]*list
 	named    map[string]*list
 	geoip    *Countries // nil: no country is known
@@ -27,6 +29,7 @@ func (l *Lists) Compile(view *state.View, g *Countries) *Lists {
 	if l == nil {
 		l = &Lists{}
 	}
+	next.Bans = l.Bans.compile(view.Bans(0))
 	for i := range view.ACL {
 		next.numbered[i] = l.numbered[i].compile(view.ACL[i].Entries)
 	}

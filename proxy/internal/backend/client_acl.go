@@ -41,3 +41,6 @@ func (s *Service) DeniedByACL(client netip.Addr) bool {
 func (s *Service) Permits(list state.List, client netip.Addr) bool {
 	return s.config.Load().acls.Permits(list, inet.Canonical(client))
 }
+
+// Banned reports whether a ban keeps the client from all services.
+func (s *Service) Banned(client netip.Addr) bool { return s.config.Load().acls.Bans.Has(client) }

@@ -143,6 +143,9 @@ func newDirectTable(cfg *serviceConfig, inputs []directServer) *DirectTable {
 // Server returns the index of the server for a client, state.Emergency or state.Abuse,
 // state.None if there is none, or Denied.
 func (d *DirectTable) Server(client netip.Addr, port uint16) int {
+	if d.config.acls.Bans.Has(client) {
+		return Denied
+	}
 	if !d.config.passesClientACL(client) {
 		if d.config.abuse != nil && d.config.abuse.hasAddr() {
 			return state.Abuse

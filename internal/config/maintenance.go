@@ -1,0 +1,38 @@
+package config
+
+import "pen/state"
+
+var maintenanceKeyword = Keyword{
+	Name: "maintenance", Kind: KindReplicated, Negatable: true, BareAllowed: true, PerService: true, NotOriginal: true,
+	Args: []Arg{{Name: "except", Type: TypeEnum, Among: []string{"except"}, Optional: true}, {Name: "LIST", Type: TypeList, Optional: true}},
+	Help: "answer requests with status 503, except for the clients that an access list permits",
+	details: []string{
+		"it needs http, covers the service's routes, and sends error_page if there is one",
+		"ACME challenges, health checks, requests in progress and open WebSockets go on",
+		"like any setting it outlasts a reload, write saves it, and revert ends it",
+	},
+	check: func(s *Statement) *Error {
+		if len(s.Args) == 1 {
+			return &Error{Pos: s.at(0), What: "maintenance except without a value", Want: "an access list"}
+		}
+		return nil
+	},
+	ops: func(s *Statement, _ *environment) ([]state.Op, error) {
+		m := state.Maintenance{On: !s.No, Except: state.Numbered(state.NoList)}
+		if len(s.Args) > 1 {
+			m.Except = s.Args[1].list()
+		}
+		return []state.Op{set(s, state.OptMaintenance, state.Text(m.String()))}, nil
+	},
+}
+
+// maintenance reports a maintenance that would keep no client out.
+func (c *checks) maintenance(s *state.Service) {
+	switch at, m := (position{s.Name, "maintenance", 0}), s.HTTP.Maintenance; {
+	case !m.On:
+	case !c.getsRequests(s):
+		c.errorf(at, "maintenance needs http; without it, set the servers to state maint")
+	case !m.Except.None() && len(entriesOf(c.View, m.Except)) == 0 && !c.broken:
+		c.errorf(at, "maintenance except %v needs an access list with entries: acl %[1]v permit ADDRESS", m.Except)
+	}
+}

@@ -1,0 +1,82 @@
+//go:build linux
+
+package process
+
+import (
+	"path/filepath"
+	"testing"
+
+	"pen/test/rig"
+)
+
+func TestMaintenanceAndBansOutlastReloadAndRestart(t *testing.T) {
+	t.Parallel()
+	d := place(t)
+	office, visitor := d.block.Host(77), d.block.Host(78)
+	args := []string{"-X", "-F", rig.WriteFile(t, d.dir, "conf", "data_dir "+filepath.Join(d.dir, "data")+"\nacl office permit "+office+
+		"\nhttp\nrespond 200\nroute */shop shop\nservice shop\nrespond 202\n"), "{listen}"}
+	d.start(args...)
+	visit := func(client, path, want string) {
+		t.Helper()
+		if got := d.curl(t, client, "http://"+d.block.Listen()+path, "--output", "/dev/null", "--write-out", "%{http_code}"); got != want {
+			t.Errorf("%s gets %s for %s, want %s", client, got, path, want)
+		}
+	}
+	d.wantReply("service shop maintenance", "")
+	visit(office, "/shop", "503")
+	visit(visitor, "/", "200")
+	d.wantReply("service shop no maintenance", "")
+	d.wantReply("maintenance except office", "")
+	d.wantReply("ban 192.0.2.0/24", "")
+	d.wantReply("ban ::ffff:192.0.2.7 60", "")
+	d.ask("reload")
+	d.ask("exit")
+	d.ends(0)
+	d.start(args...)
+	visit(office, "/shop", "202")
+	visit(visitor, "/shop", "503")
+	for command, want := range map[string]string{
+		"bans":                 "192.0.2.0/24 left forever\n192.0.2.7 left 3",
+		"client 192.0.2.7":     "refusal banned ban 192.0.2.0/24 ban_left forever",
+		"client " + visitor:    "next none why none refusal maintenance",
+		"config":               "maintenance except office\n",
+		"maintenance except 3": "needs an access list with entries",
+		"no acl office":        "needs an access list with entries",
+		"ban":                  "error: ",
+		"ban a.test":           "an address or a network",
+		"ban 010.0.0.1":        "an address or a network",
+		"ban 192.0.2":          "an address or a network",
+		"ban ::/0":             "fewer clients than all",
+		"ban 10.1.2.3/8":       "the network 10.0.0.0/8",
+		"unban 192.0.2.8":      "overlaps the ban of 192.0.2.0/24",
+		"unban 10.0.0.1":       "is not banned",
+	} {
+		contains(t, command, d.ask(command), want)
+	}
+	d.wantReply("unban 192.0.2.7", "warning: 192.0.2.7 is still banned as part of 192.0.2.0/24\n")
+}
+
+func TestEditsOfAnAccessList(t *testing.T) {
+	t.Parallel()
+	d := place(t)
+	d.start("{listen}", d.backendAddr(0))
+	for _, step := range [][2]string{
+		{"acl bad deny 10.0.0.0/8", ""},
+		{"client_acl bad", "bad\n"},
+		{"acl bad permit 10.0.0.9", "warning: access list bad now denies everybody\n"},
+		{"acl bad remove deny 10.0.0.9", "error: access list bad has no entry \"deny 10.0.0.9\"; see penctl acl bad\n"},
+		{"acl bad remove 10.0.0.9", "warning: access list bad now permits every client that no entry matches, because its last entry denies\n"},
+		{"acl bad remove deny 10.0.0.0 255.0.0.0", ""},
+		{"acl bad", "acl bad deny 255.255.255.255 255.255.255.255\n"},
+		{"acl bad permit ::1", "warning: access list bad now denies every client that no entry matches, because its last entry permits\n"},
+		{"acl 1 permit 2001:db8::/32", ""},
+		{"acl 1 remove 2001:db8::/32", "warning: access list 1 now denies everybody\n"},
+		{"acl 2 deny 0.0.0.0/0", "warning: access list 2 now denies every IPv4 client\n"},
+		{"acl 2 deny ::/0", "warning: access list 2 now denies everybody\n"},
+		{"client_acl 2", "2\nwarning: access list 2 now denies everybody\n"},
+		{"client_acl", "2\n"},
+	} {
+		d.wantReply(step[0], step[1])
+	}
+	contains(t, "include", d.ask("include "+rig.WriteFile(t, d.dir, "more", "client_acl 1\n")), "access list 1 now denies everybody")
+}
