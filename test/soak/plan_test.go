@@ -230,7 +230,7 @@ func (p *plan) config(b rig.Block, d dialing) string {
 		line(p.tls, "ssl_certificate site.pem")
 	}
 	if p.routes {
-		line(true, "service entry\nroute */0 s0\nroute */1 s1")
+		line(true, "service entry\nroute */0 s0\nroute */1%s s1", []string{"", "*", "/*"}[p.seed%3])
 		entry()
 	}
 	for service := range p.services() {
