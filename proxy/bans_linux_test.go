@@ -13,7 +13,7 @@ func banOps(prefix string, until state.Time) []state.Op {
 }
 
 func TestBanAppliesToTheClientInAProxyHeader(t *testing.T) {
-	withRelay(t, echoing, func(t *testing.T, r *relay) {
+	withRelay(t, echoes, func(t *testing.T, r *relay) {
 		const banned, other = "PROXY TCP6 2001:db8::1 ::1 4711 80\r\n", "PROXY TCP6 2001:db8:1::1 ::1 4711 80\r\n"
 		r.trust("127.0.0.1")
 		a, b := r.dial(), r.dial()

@@ -160,6 +160,8 @@ func goldenOps() []Op {
 		PutCertificate{1, Certificate{"a.example.com", 2, []byte{3}, []byte{4}, "https://ca/dir", 5, 6, 7, "https://ca/8", []byte{9}, "http-01", "a.b", "c", 10, 11, "refused"}},
 		SetRoute{"web", "*.example.com/api", "api", true},
 		SetHeader{"web", HeaderRule{true, HeaderAdd, "Via", "1.1 $host"}},
+		SetBan{Ban{netip.MustParsePrefix("2001:db8::/64"), 78}, 77},
+		RemoveACLEntry{List{Name: "office"}, ACLEntry{Permit: true, Country: "SE"}},
 	}
 }
 
