@@ -25,7 +25,9 @@ func (s *setup) shareTables(notes *Notes) {
 		case o.hasKeyword("weight"), o.hasKeyword("leastconn"), o.hasKeyword("prio"):
 			notes.add(danger, o.at, "stick", "a service follows one other, so a client that first comes to a third may get two servers: replace `leastconn`, `weight` or `prio` by `hash machine` in all of them")
 		default:
-			o.lines = slices.DeleteFunc(o.lines, func(l line) bool { return slices.Equal(l.words, []string{"no", "hash"}) })
+			o.lines = slices.DeleteFunc(o.lines, func(l line) bool {
+				return l.words[0] == "weighted_roundrobin" || slices.Equal(l.words, []string{"no", "hash"})
+			})
 			o.say(o.at, "hash", "machine")
 		}
 	}

@@ -27,14 +27,16 @@ type haproxy struct {
 	lines   []config.Pos        // that say something
 	carried map[config.Pos]bool // lines that are in the new file
 
-	stripped map[*statement]bool // rules that a route with strip carries out
+	listByEntries map[string]string // the names of the access lists
+	targets       []*service        // behind routes
+	steps         int               // see maxSteps
 }
 
 func newHaproxy(n *Notes, lookup func(string) (string, bool)) *haproxy {
 	h := &haproxy{
 		notes: n, env: environment{set: map[string]string{}, lookup: lookup},
 		defaults: map[string]*proxy{}, byName: map[string]*proxy{}, listNames: map[string]bool{}, carried: map[config.Pos]bool{},
-		stripped: map[*statement]bool{},
+		listByEntries: map[string]string{},
 	}
 	h.base = &proxy{h: h, set: map[string]*statement{}}
 	h.global = &proxy{h: h, kind: "global", set: map[string]*statement{}}

@@ -1,6 +1,9 @@
 package importer
 
 import (
+	"cmp"
+	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -9,221 +12,152 @@ import (
 	"pen/state"
 )
 
-// Who may connect, by address, becomes an access list. All that looks at anything else is a
-// loss, and told.
-
-// accessRule notes a rule that lets clients in or refuses them.
-func (p *proxy) accessRule(s *statement) { p.access = append(p.access, s) }
-
-// addressRule is a rule about addresses alone.
-type addressRule struct {
-	permit  bool
-	sources []netip.Prefix
-	not     bool // it is about everybody else
-	all     bool // it is about everybody
+// addressClasses divides the clients of a frontend into classes that no rule tells apart.
+type addressClasses struct {
+	networks []netip.Prefix       // all that rules name, the widest first
+	classOf  map[netip.Prefix]int // for the addresses that are in no narrower network
+	examples []netip.Prefix       // one of each class; the first is for those whom no rule names
 }
 
-// actionOf splits a rule into what it does and when.
-func actionOf(s *statement) (action string, rest []word) {
-	i := 2
-	switch s.arg(0) {
-	case "block":
-		return "reject", s.words[1:]
-	case "http-request":
-		i = 1
+var everybody = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
+
+func classifyAddresses(tests []*test) addressClasses {
+	tests = slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return t.sample != ofSource })
+	a := addressClasses{networks: slices.Clone(everybody), classOf: map[netip.Prefix]int{}}
+	for _, t := range tests {
+		a.networks = slices.AppendSeq(a.networks, maps.Keys(t.networks))
 	}
-	if i >= len(s.words) {
-		return "", nil
+	slices.SortFunc(a.networks, func(a, b netip.Prefix) int { return cmp.Or(a.Bits()-b.Bits(), a.Addr().Compare(b.Addr())) })
+	a.networks = slices.Compact(a.networks)
+	classes := map[string]int{}
+	for _, n := range a.networks {
+		var results []byte
+		for _, t := range tests {
+			results = append(results, byte(truthOf(longestMatch(t.networks, n.Addr(), n.Bits()))))
+		}
+		if _, known := classes[string(results)]; !known {
+			classes[string(results)], a.examples = len(a.examples), append(a.examples, n)
+		}
+		a.classOf[n] = classes[string(results)]
 	}
-	return s.arg(i), s.words[i+1:]
+	return a
 }
 
-// stages are the sets of rules that a client passes one after the other. To be accepted ends only
-// the stage.
-var stages = []string{"tcp-request connection", "tcp-request session", "tcp-request content", "block", "http-request"}
+// longestMatch returns the value of the narrowest network around addr with at most that many bits.
+func longestMatch[V any](networks map[netip.Prefix]V, addr netip.Addr, bits int) (none V) {
+	for ; bits >= 0; bits-- {
+		if v, ok := networks[netip.PrefixFrom(addr, bits).Masked()]; ok {
+			return v
+		}
+	}
+	return none
+}
 
-// clientList are the entries of the access list that sections ask for together; none: they ask for
-// none. Stages that only refuse come first, and one with exceptions can follow them.
-func clientList(sections ...*proxy) (entries [][]string, from config.Pos) {
-	var last [][]string
-	for _, p := range slices.Compact(sections) {
-		for _, stage := range stages {
-			rules := slices.DeleteFunc(slices.Clone(p.access), func(s *statement) bool { return !strings.HasPrefix(s.text(0), stage) })
-			more, understood := p.stageList(rules)
-			switch {
-			case len(more) == 0:
-				continue
-			case !slices.ContainsFunc(more, func(e []string) bool { return e[0] == "permit" }):
-				entries = append(entries, more...)
-			case last == nil:
-				last = more
-			default:
-				for _, s := range understood {
-					p.h.notes.add(danger, s.at, s.subject(2), "a service has one access list, which has the rules that count first: work these into it")
+// clients has + or - for each address class, as it is let in or not. Empty: all are let in.
+type clients string
+
+func (c clients) permit(class int) bool { return c == "" || c[class] == '+' }
+
+func (a *addressClasses) where(permit func(class int) bool) clients {
+	signs := []byte(strings.Repeat("+", len(a.examples)))
+	for class := range signs {
+		if !permit(class) {
+			signs[class] = '-'
+		}
+	}
+	if !slices.Contains(signs, '-') {
+		return ""
+	}
+	return clients(signs)
+}
+
+// entries returns the access list for c. Its first match decides, and without one the opposite of its
+// last entry.
+func (a *addressClasses) entries(c clients) (entries []string) {
+	for _, n := range slices.SortedStableFunc(slices.Values(a.networks), func(a, b netip.Prefix) int { return b.Bits() - a.Bits() }) {
+		permit := c.permit(a.classOf[n])
+		if permit == c.permit(longestMatch(a.classOf, n.Addr(), n.Bits()-1)) {
+			continue
+		}
+		text := n.String()
+		if n.IsSingleIP() {
+			text = n.Addr().String()
+		}
+		entries = append(entries, map[bool]string{true: "permit ", false: "deny "}[permit]+text)
+	}
+	if len(entries) == 0 {
+		return denyAll
+	}
+	return entries
+}
+
+var denyAll = []string{"deny 0.0.0.0/0", "deny ::/0"}
+
+// admitted returns the clients that pass rules which need no name and no path.
+func (f *frontend) admitted(rules []*rule, l *listener) clients {
+	return f.where(func(class int) bool {
+		return decide(rules, request{frontend: f, listener: l, source: f.examples[class]}).by == nil
+	})
+}
+
+// decideForAll decides about a request from each address class. A route leads to one service, which
+// can refuse some of them.
+func (f *frontend) decideForAll(rules []*rule, q request) decision {
+	var all []decision
+	for _, q.source = range f.examples {
+		all = append(all, decide(rules, q))
+	}
+	main := all[max(slices.IndexFunc(all, func(d decision) bool { return !d.isRefusal() }), 0)]
+	for _, d := range all {
+		switch {
+		case d.outcome == main.outcome:
+		case !d.isRefusal():
+			for _, r := range withBackends(rules) {
+				if !r.refuses && r.applied && slices.ContainsFunc(r.when.tests, func(t *test) bool { return t.sample == ofSource }) {
+					r.report(danger, "a route cannot depend on the client's address, so clients that went elsewhere now take the common route or are refused: give them a name or a port of their own")
 				}
 			}
-			from = understood[0].at
+		case f.reads && (d.answer != forbidden || main.isRefusal()):
+			d.by.report(missing, "clients that are refused for their address get another status now")
 		}
 	}
-	return append(entries, last...), from
+	switch {
+	case main.isRefusal() && f.reads:
+		main.outcome = outcome{answer: cmp.Or(main.answer, unavailable)}
+	case main.back == nil && !f.reads:
+		if !main.isRefusal() {
+			main.by.report(danger, onlyListenerReads)
+		}
+		main.outcome = outcome{clients: f.where(func(int) bool { return false })}
+	default:
+		// Only what strangers get is also given to clients that the rules send elsewhere.
+		main.clients = f.where(func(class int) bool {
+			return all[class].outcome == main.outcome || !all[class].isRefusal() && !all[0].isRefusal()
+		})
+	}
+	return main
 }
 
-// stageList are the entries for the rules of one stage, and the rules that they stand for.
-func (p *proxy) stageList(all []*statement) (entries [][]string, understood []*statement) {
-	var rules []addressRule
-	var exceptions []*statement // that are lost
-	for _, s := range all {
-		action, rest := actionOf(s)
-		for len(rest) > 1 && (rest[0].text == "deny_status" || rest[0].text == "status") {
-			rest = rest[2:]
-		}
-		r := addressRule{permit: action == "accept" || action == "allow"}
-		if (r.permit || refuses[action]) && p.condition(&r, rest) {
-			rules, understood = append(rules, r), append(understood, s)
-			if !r.permit {
-				p.lostExceptions(exceptions)
-				exceptions = nil
-			}
-			continue
-		}
-		if r.permit {
-			exceptions = append(exceptions, s)
-		}
-		p.lostRule(s, action, rest)
-	}
-	entries, ok := entriesOf(rules)
-	for _, s := range understood {
-		if !ok {
-			action, rest := actionOf(s)
-			p.lostRule(s, action, rest)
-			continue
-		}
-		p.markRuleTranslated(s)
-	}
-	if !slices.ContainsFunc(rules, func(r addressRule) bool { return !r.permit }) {
-		return nil, nil
-	}
-	return entries, understood
-}
-
-// lostExceptions reports rules that let some in whom a later rule refuses.
-func (p *proxy) lostExceptions(rules []*statement) {
-	for _, s := range rules {
-		p.h.notes.add(danger, s.at, s.subject(2), "the access list knows addresses alone, and refuses also those whom this let in: change the list")
-	}
-}
-
-var refuses = words("reject deny silent-drop tarpit")
-
-// markRuleTranslated notes that the new file has a rule, with the lists that it names.
-func (p *proxy) markRuleTranslated(s *statement) {
-	p.h.markWithLists(p, s)
-	if s.arg(0) == "http-request" {
-		p.h.notes.add(needless, s.at, s.subject(2), "whom an access list denies is closed, and gets no page; `abuse` can name a server for him")
-	}
-}
-
-// lostRule says what it means that a rule is not in the new file.
-func (p *proxy) lostRule(s *statement, action string, rest []word) {
-	text := noFilter
-	subject := s.subject(min(len(s.words)-len(rest), 3))
-	var condition strings.Builder
-	for _, w := range rest {
-		condition.WriteString(w.text + " ")
-		for _, list := range p.lists[strings.TrimPrefix(w.text, "!")] {
-			condition.WriteString(list.text(2) + " ")
-			p.h.notes.add(missing, list.at, "acl", "a condition of rules that are not carried over")
-		}
-	}
-	switch on := condition.String(); {
-	case strings.Contains(on, "_rate") || strings.Contains(on, "conn_cur") || strings.Contains(on, "_gpc") || strings.HasPrefix(action, "track-") || strings.HasPrefix(action, "sc-"):
-		text = noRates
-	case action == "accept" || action == "allow":
-		p.h.notes.add(needless, s.at, subject, "everybody gets through whom no list refuses")
+// restrict gives a service a keyword with the access list for c, unless that lets everybody in.
+func (f *frontend) restrict(s *service, keyword string, c clients) {
+	if c == "" {
 		return
-	case action == "expect-proxy":
-		text = "name the balancers in front of pen in an access list, and that list in proxy_in"
-	case !refuses[action]:
-		text = noChange
-	case strings.Contains(on, "src "):
-		text = "everybody gets through now: write the addresses as `acl` lines, and name that list in `client_acl`"
 	}
-	p.h.notes.add(danger, s.at, subject, text)
-}
-
-// condition reads the condition of a rule, and reports whether it is about addresses alone.
-func (p *proxy) condition(r *addressRule, words []word) bool {
-	if len(words) == 0 {
-		r.all = true
-		return true
+	h, entries := f.h, f.entries(c)
+	key := func() string { return strings.Join(entries, "\n") }
+	if h.listByEntries[key()] == "" && (len(h.listNames) >= state.MaxNamedACLs-1 || len(entries) > state.MaxACLEntries) {
+		h.notes.add(danger, s.at, s.name, fmt.Sprintf("pen has %d named access lists of %d entries, and this service needs more: it refuses everybody", state.MaxNamedACLs, state.MaxACLEntries))
+		entries = denyAll
 	}
-	unless := words[0].text == "unless"
-	if words[0].text != "if" && !unless {
-		return false
-	}
-	positive, negative, joined := 0, 0, 0
-	for words = words[1:]; len(words) > 0; {
-		text, not := strings.CutPrefix(words[0].text, "!")
-		switch text {
-		case "or", "||":
-			joined++
-			words = words[1:]
-			continue
-		case "": // "! name"
-			return false
-		case "{":
-			end := 1
-			for end < len(words) && words[end].text != "}" {
-				end++
-			}
-			if end == len(words) || !r.addSources(words[1:end]) {
-				return false
-			}
-			words = words[end+1:]
-		default:
-			if !p.addList(r, text) {
-				return false
-			}
-			words = words[1:]
-		}
-		if not {
-			negative++
-		} else {
-			positive++
+	name := h.listByEntries[key()]
+	if name == "" {
+		name = unique(h.listNames, listName(s.name))
+		h.listByEntries[key()] = name
+		for _, e := range entries {
+			f.to.head = append(f.to.head, line{config.Pos{File: s.at.File}, strings.Fields("acl " + name + " " + e)})
 		}
 	}
-	r.not = (negative > 0) != unless
-	// a or b, and neither a nor b: the others are not one list.
-	return positive+negative > 0 && (negative == 0 && joined == positive-1 || positive == 0 && joined == 0)
-}
-
-// addList adds the addresses of a named acl. It reports whether that has nothing else.
-func (p *proxy) addList(r *addressRule, name string) bool {
-	if name == "LOCALHOST" {
-		r.sources = append(r.sources, netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128"))
-		return true
-	}
-	for _, s := range p.lists[name] {
-		if len(s.words) < 3 || !r.addSources(s.words[2:]) {
-			return false
-		}
-	}
-	return len(p.lists[name]) > 0
-}
-
-// addSources reads `src ADDRESS...`. It reports whether the words have that form.
-func (r *addressRule) addSources(words []word) bool {
-	if len(words) < 2 || words[0].text != "src" {
-		return false
-	}
-	for _, w := range words[1:] {
-		prefix, ok := parseNetwork(w.text)
-		if !ok {
-			return false
-		}
-		r.sources = append(r.sources, prefix)
-	}
-	return true
+	s.say(s.at, keyword, name)
 }
 
 // parseNetwork reads an address with a length, a mask or nothing behind it.
@@ -249,55 +183,9 @@ func parseNetwork(text string) (netip.Prefix, bool) {
 	return p, err == nil
 }
 
-var everybody = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
-
-// entriesOf makes entries of an access list, if one can say what the rules do. In both the first
-// match decides; without one haproxy lets a client in, and a list does the opposite of its last
-// entry.
-func entriesOf(rules []addressRule) (entries [][]string, ok bool) {
-	say := func(permit bool, networks []netip.Prefix) {
-		word := "deny"
-		if permit {
-			word = "permit"
-		}
-		for _, n := range networks {
-			text := n.String()
-			if n.IsSingleIP() {
-				text = n.Addr().String()
-			}
-			entries = append(entries, []string{word, text})
-		}
-	}
-	for i, r := range rules {
-		switch {
-		case r.all:
-			say(r.permit, everybody)
-			return entries, true
-		case !r.not:
-			say(r.permit, r.sources)
-		case r.permit: // and what follows is about the others alone
-			return nil, i == len(rules)-1 && len(entries) == 0
-		default:
-			// Only those of the rule go on, so what refuses them comes first.
-			for _, next := range rules[i+1:] {
-				if next.permit || next.not || next.all {
-					return nil, false
-				}
-				say(false, next.sources)
-			}
-			say(true, r.sources)
-			return entries, true
-		}
-	}
-	if n := len(entries); n > 0 && entries[n-1][0] == "permit" {
-		say(true, everybody)
-	}
-	return entries, true
-}
-
 // listName is the name of the access list of a service.
 func listName(name string) string {
-	name = config.PlainServiceName(name)
+	name = config.PlainServiceName(name[:min(len(name), 24)])
 	if state.CheckListName(name) != nil {
 		name = "clients-" + name
 	}

@@ -2,7 +2,6 @@ package importer
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -11,12 +10,13 @@ import (
 
 // listener is one address and port of a bind line.
 type listener struct {
-	from   *statement
-	listen string
-	port   int
-	tls    bool
-	v6only bool
-	lines  []line // settings that belong to it
+	from    *statement
+	listen  string
+	port    int
+	tls     bool
+	proxied bool // clients send a PROXY header
+	v6only  bool
+	lines   []line // settings that belong to it
 }
 
 // bind notes a line; it is read when its section is used.
@@ -33,7 +33,7 @@ func (p *proxy) listeners() (all []listener) {
 		options := p.bindOptions(s)
 		for address := range strings.SplitSeq(s.arg(1), ",") {
 			for _, l := range p.addresses(s, address) {
-				l.from, l.tls, l.lines = s, options.tls, options.lines
+				l.from, l.tls, l.proxied, l.lines = s, options.tls, options.proxied, options.lines
 				l.v6only = strings.HasPrefix(l.listen, ":::") && strings.Contains(s.text(2), "v6only")
 				all = append(all, l)
 			}
@@ -87,7 +87,7 @@ func (p *proxy) joinFamilies(all []listener) []listener {
 		six := slices.IndexFunc(all, func(l listener) bool { return l.listen == ":::"+port })
 		if isAny && six >= 0 && all[six].tls == all[i].tls {
 			first, second := &all[min(i, six)], &all[max(i, six)]
-			if !slices.EqualFunc(first.lines, second.lines, func(a, b line) bool { return slices.Equal(a.words, b.words) }) {
+			if first.proxied != second.proxied || !slices.EqualFunc(first.lines, second.lines, func(a, b line) bool { return slices.Equal(a.words, b.words) }) {
 				p.h.notes.add(danger, second.from.at, "bind "+second.listen, fmt.Sprintf("IPv4 and IPv6 are one service, with the options of line %d", first.from.at.Line))
 			}
 			first.listen, first.v6only = ":::"+port, false
@@ -99,8 +99,8 @@ func (p *proxy) joinFamilies(all []listener) []listener {
 
 // bindSettings are the options of a bind line in terms of pen.
 type bindSettings struct {
-	tls   bool
-	lines []line
+	tls, proxied bool
+	lines        []line
 }
 
 // bindValued are the options of `bind` that take a word.
@@ -118,7 +118,8 @@ func words(text string) map[string]bool {
 
 func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 	say := func(words ...string) { b.lines = append(b.lines, line{s.at, words}) }
-	certificates, verify, authority := 0, "", ""
+	var certificates []string
+	verify, authority := "", ""
 	h := p.h
 	for i := 2; i < len(s.words); i++ {
 		option, value := s.arg(i), ""
@@ -132,17 +133,12 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 		switch option {
 		case "ssl":
 			b.tls = true
-		case "crt", "default-crt":
-			if certificates++; certificates > 1 {
-				h.notes.add(missing, s.at, "crt "+value, "further certificates go as NAME.crt and NAME.key into the directory of `ssl_sni_path`")
-				continue
-			}
-			if info, err := os.Stat(h.file("crt-base", value)); strings.HasSuffix(value, "/") || err == nil && info.IsDir() {
-				h.notes.add(missing, s.at, "crt "+value, "a directory of certificates is ssl_sni_path, with files NAME.crt and NAME.key; name the one for all other names in ssl_certificate")
-			}
-			say("ssl_certificate", h.file("crt-base", value))
+		case "crt":
+			certificates = append(certificates, h.certificate(s, value))
+		case "default-crt":
+			certificates = slices.Insert(certificates, 0, h.certificate(s, value))
 		case "crt-list":
-			h.notes.add(missing, s.at, option, "further certificates go as NAME.crt and NAME.key into the directory of `ssl_sni_path`")
+			certificates = append(certificates, h.certificateList(s, value)...)
 		case "ca-file", "ca-verify-file":
 			authority = h.file("ca-base", value)
 		case "verify":
@@ -155,8 +151,7 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 			}
 		case "v6only": // see listeners
 		case "accept-proxy":
-			say("proxy_in", "0")
-			h.notes.add(needless, s.at, option, "as with haproxy, everybody is believed; better name the balancers in front in an access list, and that list in proxy_in")
+			b.proxied = true
 		case "backlog":
 			say("backlog", value)
 		case "maxconn":
@@ -181,6 +176,9 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 			}
 			h.notes.add(needless, s.at, option, notNeeded)
 		}
+	}
+	if certificates != nil {
+		b.lines = slices.Insert(b.lines, 0, line{s.at, append([]string{"ssl_certificate"}, certificates...)})
 	}
 	if verify != "" {
 		say("ssl_client_certificate", verify)

@@ -73,15 +73,29 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 	h.checkTransport(&c, b)
 	h.checkTiming(&c, back, b)
 	c.say(s)
-	for _, o := range servers {
-		switch emergency := o.backup && slices.ContainsFunc(servers, func(b backendServer) bool { return !b.backup }); {
-		case emergency && o.checked && !c.onlyConnects():
-			h.notes.add(danger, o.at, "backup", "the `emergency` server is not checked, so it gets clients even while it would fail: make it a server with a greater `prio` if that matters")
-		case !emergency && !o.checked:
+	for i := range servers {
+		switch o := &servers[i]; {
+		case o.checked:
+		case !c.onlyConnects() && isLastResort(servers, i):
+			if o.emergency = true; o.sticky {
+				h.notes.add(danger, o.at, "backup", "a backup without a check becomes the `emergency` server, whose clients return when another server is back")
+			}
+		default:
 			c.unchecked(h.notes, o.at)
 		}
 	}
 	h.onMarkedDown(s, servers)
+}
+
+// isLastResort reports whether server i is a backup that gets clients only after all others.
+func isLastResort(servers []backendServer, i int) bool {
+	b := servers[i]
+	for j, other := range servers {
+		if j != i && other.backup && other.prio >= b.prio {
+			return false
+		}
+	}
+	return b.backup && !b.maintained && !b.drained
 }
 
 // checksAt is the port of the checks, if it is not the server's.
@@ -205,7 +219,7 @@ func (h *haproxy) httpCheck(c *check, from *statement, rules []*statement) {
 		}
 	}
 	h.connectRules(c, rules)
-	var status, body []string
+	var expected expectation
 	for _, rule := range rules {
 		h.markTranslated(rule.at)
 		switch rule.arg(1) {
@@ -227,12 +241,7 @@ func (h *haproxy) httpCheck(c *check, from *statement, rules []*statement) {
 				}
 			}
 		case "expect":
-			switch words, ok := expectation(rule); {
-			case ok && words[0] == "body" && body == nil:
-				body = words
-			case ok && words[0] != "body" && status == nil:
-				status = words
-			default:
+			if !expected.add(rule, method) {
 				h.notes.add(danger, rule.at, rule.subject(3), lostCheck)
 			}
 		case "connect", "comment", "send-state":
@@ -240,35 +249,11 @@ func (h *haproxy) httpCheck(c *check, from *statement, rules []*statement) {
 			h.notes.add(danger, rule.at, rule.subject(2), lostCheck)
 		}
 	}
-	expect := slices.Concat(status, body)
+	expect := expected.words()
 	c.words = append([]string{"http", method, path}, expect...)
 	if method == "GET" {
 		c.words = append([]string{"http", path}, expect...)
 	}
-}
-
-// expectation reads `http-check expect status 200` and `expect string TEXT`.
-func expectation(rule *statement) ([]string, bool) {
-	i := 2
-	for i+1 < len(rule.words) && slices.Contains([]string{"min-recv", "comment", "ok-status", "error-status", "tout-status", "on-success", "on-error", "status-code"}, rule.arg(i)) {
-		i += 2
-	}
-	switch value := rule.arg(i + 1); rule.arg(i) {
-	case "status":
-		return strings.Split(value, ","), value != ""
-	case "rstatus": // mostly a range such as ^2 or (2|3)[0-9][0-9]
-		var all []string
-		pattern, err := regexp.Compile(value)
-		for class := 2; class <= 5 && err == nil; class++ {
-			if pattern.MatchString(strconv.Itoa(class*100)) && pattern.MatchString(strconv.Itoa(class*100+99)) {
-				all = append(all, strconv.Itoa(class*100)+"-"+strconv.Itoa(class*100+99))
-			}
-		}
-		return all, len(all) > 0
-	case "string":
-		return []string{"body", escapeText(value)}, value != ""
-	}
-	return nil, false
 }
 
 // checkTiming reads how often and how long it is asked.

@@ -8,6 +8,9 @@ func TestChecksAskWhatHaproxyAsked(t *testing.T) {
 		redis = `; option tcp-check; tcp-check connect; tcp-check send PING\r\n; tcp-check expect string +PONG; tcp-check send info\ replication\r\n; `
 	)
 	for _, c := range []translation{
+		{"statuses by expression", a + "; option httpchk GET /; http-check expect rstatus (2|3)[0-9][0-9]|401", []string{"health http / 200-399 401\n", "!warning"}},
+		{"negated statuses", a + "; option httpchk GET /; http-check expect ! rstatus ^5; http-check expect !status 404", []string{"health http / 200-403 405-499\n", "!warning"}},
+		{"text with any status", a + "; option httpchk GET /; http-check expect string up", []string{"health http / 200-599 body up\n", "!warning"}},
 		{"all down", a, []string{"health_all_down refuse\n", "!warning"}},
 		{"no check", "listen l; bind :80; server a 10.0.0.1:80 on-marked-down shutdown-sessions", []string{"!health", "!on_down"}},
 		{"last option", a + "; option httpchk GET /x; option ssl-hello-chk", []string{"health tls\n", "!warning"}},
@@ -43,7 +46,7 @@ func TestChecksAskWhatHaproxyAsked(t *testing.T) {
 		{"PROXY header at another port", a + " send-proxy check-send-proxy port 9204", []string{"danger: check-send-proxy"}},
 		{"unchecked server", a + " port 9201; server b 10.0.0.2:80", []string{"danger: server without a check"}},
 		{"unchecked backup", a + " port 9201; server b 10.0.0.2:80 backup", []string{"emergency 10.0.0.2:80\n", "!warning"}},
-		{"checked backup", "default-server check port 9201; " + a + "; server b 10.0.0.2:80; server c 10.0.0.3:80 backup", []string{"danger: backup"}},
+		{"checked backup", "default-server check port 9201; " + a + "; server b 10.0.0.2:80; server c 10.0.0.3:80 backup", []string{"name c backup\n", "!warning"}},
 	} {
 		c.run(t, "haproxy.cfg", "defaults; mode tcp; ", "")
 	}

@@ -1,13 +1,14 @@
 package importer
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 )
 
 // choice says which server a client gets: by `balance`, and whether clients come back to theirs.
 // cookie says that the service has one for that.
-func (h *haproxy) choice(s *service, back *proxy, servers []backendServer, clustered, cookie bool) {
+func (h *haproxy) choice(s *service, back *proxy, servers []backendServer, cookie bool) {
 	balance, at := "roundrobin", back.at
 	if from := back.get("balance"); from != nil && len(from.words) > 1 {
 		if balance, at = from.arg(1), from.at; !balances[balance] {
@@ -16,88 +17,52 @@ func (h *haproxy) choice(s *service, back *proxy, servers []backendServer, clust
 		}
 	}
 	back.get("hash-type")
-	if inOrder(servers) {
-		h.memory(&service{}, back) // of which there is no need
-		s.say(at, "roundrobin")
-		s.say(at, "prio")
-		return
-	}
-	remembered := h.memory(s, back) || balance == "source"
-	regular := regularServers(servers)
-	weighted := differ(regular)
-	switch {
-	case cookie && (remembered || weighted && balance != "leastconn" && balance != "first"):
+	sticks := h.memory(s, back)
+	if cookie && (sticks || balance == "source") {
 		h.notes.add(danger, at, "cookie", "a browser without the cookie gets a server in turn, or with `leastconn` by connections and weight: its address does not count")
-		if balance = "roundrobin"; weighted {
-			balance = "leastconn"
+		if sticks, s.table = false, ""; balance == "source" {
+			balance = "roundrobin"
 		}
-		remembered, s.table = false, ""
-	case !remembered && !cookie:
-		s.say(at, "roundrobin")
 	}
 	switch balance {
-	case "roundrobin", "static-rr", "random":
-		switch {
-		case weighted && remembered: // in proportion to the weights
-			s.say(at, "hash", "machine")
-		case weighted:
-			s.say(at, "hash")
-		case remembered && clustered:
-			s.say(at, "no", "hash")
-		}
-	case "leastconn":
-		s.say(at, "leastconn")
-		for _, v := range regular {
-			v.drained = v.weight == 0 // which would count as 1
-		}
 	case "source": // backends with the same servers agree
 		s.say(at, "hash", "machine")
-	case "first":
-		for i, v := range regular {
-			v.prio = i + 1
+	case "leastconn", "first":
+		if !sticks && !cookie {
+			s.say(at, "roundrobin")
 		}
-		s.say(at, "prio")
-	}
-	weigh(regular, weighted)
-}
-
-// inOrder gives servers their place where one has all clients, and the others wait for its
-// failure: as for databases. It reports whether that is so.
-func inOrder(servers []backendServer) bool {
-	regular := regularServers(servers)
-	if len(regular) != 1 || len(servers) == 1 {
-		return false
-	}
-	for _, b := range servers { // one without a check has another purpose, such as a page that says sorry
-		if b.checked != servers[0].checked {
-			return false
+		s.say(at, strings.Replace(balance, "first", "prio", 1))
+	default:
+		if sticks {
+			s.say(at, "weighted_roundrobin", "sticky")
+		} else {
+			s.say(at, "weighted_roundrobin")
 		}
 	}
-	next := 2
+	var all, backups []*server
 	for i := range servers {
-		if v := &servers[i]; v.backup {
-			v.backup, v.prio = false, next
-			next++
+		b := &servers[i]
+		if all = append(all, &b.server); b.backup {
+			backups = append(backups, &b.server)
+			b.sticky = sticks && !b.nonStick || cookie && b.hasCookie
+		} else if sticks && b.nonStick {
+			h.notes.add(danger, b.at, "non-stick", "pen remembers the clients of this server too")
 		}
-		weigh([]*server{&servers[i].server}, false)
+		b.drained = b.weight == 0 // which some methods would count as 1
 	}
-	regular[0].prio = 1
-	return true
+	weigh(all, differ(all) && balance != "first")
+	if balance == "first" {
+		inOrder(all)
+	} else if !back.has("option allbackups") && len(backups) > 1 {
+		inOrder(backups)
+	}
 }
 
-// regularServers are those that get clients all the time: all, if none is there for that.
-func regularServers(servers []backendServer) (regular []*server) {
-	for _, backup := range []bool{false, true} {
-		for i := range servers {
-			if servers[i].backup == backup {
-				regular = append(regular, &servers[i].server)
-			}
-		}
-		if len(regular) > 0 {
-			break
-		}
+// inOrder lets each server wait for the failure of those before it.
+func inOrder(servers []*server) {
+	for i, v := range servers {
+		v.prio = i + 1
 	}
-	return regular
 }
 
 var balances = words("roundrobin static-rr random leastconn source first")
@@ -115,7 +80,12 @@ func (h *haproxy) memory(s *service, back *proxy) bool {
 		if from.arg(3) == "table" {
 			s.table = from.arg(4)
 		}
-		if from.arg(2) != "src" {
+		switch {
+		case from.arg(2) == "dst":
+			h.notes.add(danger, from.at, from.subject(3), "pen remembers a server for each client, not one for all, so new clients fail back to a server that has recovered: use a check that only the primary passes")
+		case slices.Contains(from.args(3), "if"), slices.Contains(from.args(3), "unless"):
+			h.notes.add(danger, from.at, from.subject(3), "pen remembers all clients, whatever the condition")
+		case from.arg(2) != "src":
 			h.notes.add(danger, from.at, from.subject(3), noCookie)
 		}
 	}
@@ -124,7 +94,7 @@ func (h *haproxy) memory(s *service, back *proxy) bool {
 		return remembered
 	}
 	if !remembered {
-		h.notes.add(danger, table.at, "stick-table", noRates)
+		h.notes.add(needless, table.at, "stick-table", "what uses it is named where it stands")
 		return false
 	}
 	for i := 1; i+1 < len(table.words); i++ {
@@ -140,10 +110,6 @@ func (h *haproxy) memory(s *service, back *proxy) bool {
 				h.notes.mistake(table.pos(i+1), "stick-table expire %v", err)
 			} else {
 				s.say(table.at, "tracking", strconv.Itoa(n))
-			}
-		case "store":
-			if strings.Contains(value, "rate") || strings.Contains(value, "cur") {
-				h.notes.add(danger, table.at, "store "+value, noRates)
 			}
 		}
 	}

@@ -17,11 +17,15 @@ const (
 // forwarded tells servers the clients' addresses in HTTP. Behind routes it is called with the same
 // service for each backend.
 func (h *haproxy) forwarded(s *service, p, back *proxy) {
-	rules := p.forwardedRules
+	var rules []headerRule
+	option := back.get("option forwardfor")
+	if p.http() {
+		rules, option = p.forwardedRules, cmp.Or(p.get("option forwardfor"), option)
+	}
 	if back != p {
 		rules = slices.Concat(rules, back.forwardedRules)
 	}
-	mode, from := h.forwardedMode(cmp.Or(p.get("option forwardfor"), back.get("option forwardfor")), rules)
+	mode, from := h.forwardedMode(option, rules)
 	replacesProto := false
 	for _, r := range rules {
 		h.markTranslated(r.from.at)
@@ -118,6 +122,6 @@ func (p *proxy) isTrueProtocol(r headerRule) bool {
 		if slices.ContainsFunc(bind.words, func(w word) bool { return w.text == "ssl" }) {
 			return r.value != "https"
 		}
-		return r.value != "http" && len(p.redirects) == 0
+		return r.value != "http" && p.servesPlain
 	})
 }

@@ -69,6 +69,8 @@ func (h *haproxy) globalLines(to *setup) {
 		} else {
 			to.head = append(to.head, line{s.at, []string{"drain_timeout", strconv.Itoa(seconds)}})
 		}
+	} else if to.clustered() { // as --init does, so that a planned move cuts no requests
+		to.head = append(to.head, line{to.at, []string{"drain_timeout", "30"}})
 	}
 }
 

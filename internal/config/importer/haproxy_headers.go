@@ -60,6 +60,8 @@ func (p *proxy) header(r headerRule) {
 		}
 		r.name = name
 		p.forwardedRules = append(p.forwardedRules, r)
+	case why != "" && !r.response && (r.action == "del" || name == "host"):
+		p.note(danger, r.from.at, r.from.subject(3), why)
 	case why != "":
 		p.note(missing, r.from.at, r.from.subject(3), why)
 	default:
@@ -115,7 +117,7 @@ func (h *haproxy) headerLines(s *service, front *proxy, l *listener, sections ..
 		rule, _ := r.section.penRule(r.headerRule) // it was checked
 		withTLS, without, _ := r.section.tlsCondition(r.condition)
 		switch {
-		case l == nil && !front.http():
+		case l == nil && !front.reads:
 			h.notes.add(danger, r.from.at, r.from.subject(3), onlyListenerReads)
 		case l == nil && withTLS != without:
 			h.notes.add(missing, r.from.at, r.from.subject(3), "behind a route `header` cannot depend on TLS: put the rule into the service that listens")
@@ -184,9 +186,6 @@ func (h *haproxy) valueDifferences(front *proxy, from *statement, rule state.Hea
 // routedHeaders reports rules of a frontend whose order matters, and is another behind a route.
 func (h *haproxy) routedHeaders(front, back *proxy) {
 	for _, r := range front.headers {
-		if !r.response && strings.EqualFold(r.name, "host") {
-			h.notes.add(danger, r.from.at, r.from.subject(3), "routes match the name that the client has sent, not the one that this rule sets")
-		}
 		clashes := func(other headerRule) bool {
 			return other.response && strings.EqualFold(other.name, r.name) && (r.action != "add" || other.action != "add")
 		}
@@ -194,4 +193,8 @@ func (h *haproxy) routedHeaders(front, back *proxy) {
 			h.notes.add(missing, r.from.at, r.from.subject(3), "a backend has a rule for this header too, which pen applies last and haproxy first: remove one of them")
 		}
 	}
+}
+
+func (p *proxy) setsHost() bool {
+	return slices.ContainsFunc(p.headers, func(r headerRule) bool { return !r.response && strings.EqualFold(r.name, "host") })
 }

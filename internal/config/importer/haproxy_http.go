@@ -9,19 +9,18 @@ import (
 	"pen/state"
 )
 
-// readsRequests reports whether the requests from the frontend p to back can be parsed. Behind a
-// route that depends on the frontend alone.
-func (p *proxy) readsRequests(back *proxy) bool { return p.http() || back.http() && len(p.rules) == 0 }
-
 // sharesConnections reports whether the service for back gets `http_reuse`.
 func (p *proxy) sharesConnections(back *proxy) bool {
 	from := back.set["http-reuse"]
-	return from != nil && from.arg(1) != "never" && p.readsRequests(back)
+	return from != nil && from.arg(1) != "never" && p.reads
 }
 
 // requestSettings are those of a backend that are about single requests.
 func (h *haproxy) requestSettings(s *service, p, back *proxy) {
-	if !p.readsRequests(back) {
+	if from := back.get("retry-on"); from != nil && from.text(1) != "conn-failure" && from.text(1) != "none" {
+		h.notes.add(danger, from.at, "retry-on", "pen tries another server only after a failed connect, so clients now get the other errors: take failing servers out with `health http`")
+	}
+	if !p.reads {
 		return
 	}
 	if from := back.get("http-reuse"); p.sharesConnections(back) {
@@ -64,7 +63,7 @@ func (h *haproxy) cookie(s *service, p, back *proxy) bool {
 	if from == nil || !back.http() {
 		return false
 	}
-	if !p.readsRequests(back) {
+	if !p.reads {
 		h.notes.add(danger, from.at, "cookie", onlyListenerReads)
 		return false
 	}

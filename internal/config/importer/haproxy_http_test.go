@@ -15,7 +15,7 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 			[]string{"listen 80\nheader response set X-A c\nserver", "a.pem\nheader response set X-A b\nserver", "!warning"},
 		},
 		{"header with a condition", "http-request set-header X-A b if { path /c }", []string{"!header request", "warning: http-request set-header X-A: `header` has no conditions"}},
-		{"header by a pattern", "http-request del-header X- -m beg", []string{"!header request", "warning: http-request del-header"}},
+		{"header by a pattern", "http-request del-header X- -m beg", []string{"!header request", "danger: http-request del-header"}},
 		{"unknown sample", "http-request set-header X-A %[uuid()]", []string{"!header request", "warning: http-request set-header X-A: a value"}},
 		{"framing", "http-request set-header Connection close", []string{"!header request", "warning: http-request set-header Connection"}},
 		{"host at another port", "bind :81; http-request set-header X-A %[req.hdr(host)]", []string{"X-A $host\n", "warning: http-request set-header X-A: $host"}},
@@ -24,33 +24,31 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 			[]string{"header response set A back\nheader response set A front\n"},
 		},
 
-		{"cookie", "cookie SRV insert indirect nocache; server b 10.0.0.2:80 cookie b", []string{"cookie SRV\n", "\nhttp\n", "!roundrobin", "!warning"}},
+		{"cookie", "cookie SRV insert indirect nocache; server b 10.0.0.2:80 cookie b", []string{"cookie SRV\n", "\nhttp\n", "!\nroundrobin", "!warning"}},
 		{"cookie of the application", "cookie JSESSIONID prefix", []string{"cookie JSESSIONID-server\n", "!warning"}},
 		{"cookie for a domain", "cookie SRV insert domain .a.org", []string{"cookie SRV\ncookie_attributes Domain=a.org SameSite=unset\n", "!warning"}},
 		{"cookie attributes", "cookie SRV insert httponly secure attr SameSite=None maxlife 8h", []string{"cookie_attributes Max-Age=28800 SameSite=None Secure\n", "!warning"}},
 		{"unknown cookie attribute", "cookie SRV insert attr Partitioned maxlife 60", []string{"cookie_attributes Max-Age=60 SameSite=unset\n", "warning: cookie attr"}},
-		{"cookie on two ports", "cookie SRV insert; bind :81", []string{"danger: cookie: several services"}},
+		{"cookie on two ports", "cookie SRV insert; bind :81", []string{"route * web\n\nservice web-81", "route * web\n\nservice web\n", "!warning"}},
 		{"cookie and address", "cookie SRV insert; balance source", []string{"cookie SRV\n", "!hash", "danger: cookie"}},
 
-		{"deny a path", "http-request deny if { path_beg /admin/ }", []string{"route */admin web-403\nroute * web", "service web-403\nrespond 403\n", "!warning"}},
-		{"deny a prefix", "http-request deny deny_status 404 if { path_beg /admin }", []string{"respond 404\n", "danger: http-request deny: a route matches whole"}},
-		{"deny with an exception", "http-request allow if { src 10.0.0.0/8 }; http-request deny if { path_beg /admin/ }", []string{"!\nrespond", "danger: http-request deny"}},
+		{"deny a path", "http-request deny if { path_beg /admin/ }", []string{"route */admin/* web-403\nroute * web", "service web-403\nrespond 403\n", "!warning"}},
+		{"deny a prefix", "http-request deny deny_status 404 if { path_beg /admin }", []string{"route */admin* web-404\n", "respond 404\n", "!warning"}},
+		{"deny with an exception", "http-request allow if { src 10.0.0.0/8 }; http-request deny if { path_beg /admin/ }", []string{"route */admin/* web-restricted\n", "permit 10.0.0.0/8", "!warning"}},
 		{
 			"return", "http-request return status 200 content-type text/plain string ok if { path /up }",
-			[]string{"route */up web-200\n", "respond 200\n", "warning: http-request return: `respond` sends", "also matches the paths below"},
+			[]string{"route *=/up web-200\n", "respond 200\n", "warning: http-request return: `respond` sends"},
 		},
-		{"answer before an access list", "http-request return if { path_beg /up/ }; http-request deny unless { src 10.0.0.0/8 }", []string{"danger: http-request deny: the access list comes first"}},
+		{"answer before an access list", "http-request return if { path_beg /up/ }; http-request deny unless { src 10.0.0.0/8 }", []string{"service web-200\nrespond 200\n", "service web-2\nclient_acl web\n", "!warning"}},
 		{"return to all", "frontend f; bind :81; http-request return status 204", []string{"listen 81\nhttp\nrespond 204\n", "!warning"}},
 		{"backend that refuses", "use_backend no if { hdr(host) a.org }; backend no; http-request deny", []string{"route a.org no\n", "service no\nrespond 403\n", "!warning"}},
-		{"answers come first", "use_backend b if { path_beg /x/y/ }; http-request deny if { path_beg /x/ }; backend b; server s 10.0.0.2:80", []string{"route */x/y web-403\n"}},
-		{"listen as a backend", "http-request deny if { path_beg /x/ }; frontend f; bind :81; default_backend web", []string{"danger: http-request deny: a client takes one route"}},
+		{"answers come first", "use_backend b if { path_beg /x/y/ }; http-request deny if { path_beg /x/ }; backend b; server s 10.0.0.2:80", []string{"route */x/* web-403\n", "!route */x/y"}},
+		{"listen as a backend", "http-request deny if { path_beg /x/ }; frontend f; bind :81; default_backend web", []string{"route */x/* web-403-2\n", "!warning"}},
 		{"redirect a name", "redirect prefix https://www.a.org code 301 if { hdr(host) -i a.org }", []string{"route a.org web-redirect\n", "redirect to https://www.a.org$path 301\n", "!warning"}},
 		{"redirect all", "frontend f; bind :81; http-request redirect location https://a.org/b", []string{"redirect to https://a.org/b 302\n", "!warning"}},
-		{"redirect to the same route", "redirect location /docs/ if { path /docs }", []string{"!\nredirect", "!\nroute", "danger: redirect"}},
-		{"redirect to its URL", "redirect location https://a.org/docs/ if { path /docs }", []string{"!\nredirect", "!\nroute", "danger: redirect"}},
-		{"redirect to another route", "redirect location /docs2/ if { path /docs }", []string{"redirect to /docs2/ 302\n"}},
-		{"deny after a cut", `http-request replace-path /x/(.*) /\1; http-request deny if { path_beg /admin/ }`, []string{"danger: http-request deny: haproxy cuts a prefix off"}},
-		{"redirect by a sample", "http-request redirect location http://a.org/%[path]", []string{"!\nredirect", "danger: redirect"}},
+		{"redirect to a directory", "redirect location /docs/ if { path /docs }", []string{"route *=/docs web-redirect\n", "redirect to /docs/ 302\n", "!warning"}},
+		{"deny after a cut", `http-request replace-path /x/(.*) /\1; http-request deny if { path_beg /admin/ }`, []string{"route */admin/* web-403\nroute */x/admin/* web-403\n"}},
+		{"redirect by a sample", "http-request redirect location http://a.org/%[path]", []string{"!\nredirect", "danger: http-request redirect"}},
 
 		{"timeout server", "timeout server 30s", []string{"response_timeout 30\n", "\nhttp\n"}},
 		{"timeout server of TCP", "mode tcp; timeout server 30s", []string{"!response_timeout"}},
@@ -73,18 +71,18 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 }
 
 func TestPrefixesThatAreCutOff(t *testing.T) {
-	kept := []string{"route */app b strip\n", "!warning"}
+	kept := []string{"route */app/* b strip\n", "!warning"}
 	for _, c := range []translation{
 		{"manual", `http-request replace-path /app(/)?(.*) /\2`, kept},
 		{"slash", `http-request replace-path ^/app/(.*)$ /\1`, kept},
 		{"rest", `http-request replace-path /app(/.*) \1 if { path_beg /app/ }`, kept},
 		{"regsub", `http-request set-path "%[path,regsub(^/app/?,/)]"`, kept},
 		{"old", `reqrep ^([^\ :]*)\ /app/(.*) \1\ /\2`, kept},
-		{"below the route", `http-request replace-path /app/v1/(.*) /\1`, []string{"route */app/v1 b strip\n", "route */app b\n", "!warning"}},
-		{"another prefix", `http-request replace-path /other/(.*) /\1`, []string{"! strip\n", "danger: http-request replace-path: no route"}},
+		{"below the route", `http-request replace-path ^/app/v1/(.*) /\1`, []string{"route */app/v1/* b strip\n", "route */app/* b\n", "!warning"}},
+		{"another prefix", `http-request replace-path ^/other/(.*) /\1`, []string{"! strip\n", "!warning"}},
 		{"another path", `http-request replace-path /app/(.*) /new/\1`, []string{"! strip\n", "danger: http-request replace-path"}},
 		{"for some", `http-request replace-path /app/(.*) /\1 if { src 10.0.0.0/8 }`, []string{"! strip\n", "danger: http-request replace-path"}},
-		{"without routes", `listen l; bind :81; server s 10.0.0.3:80; http-request replace-path /x/(.*) /\1`, []string{"route */x l-2 strip\nroute * l-2\n"}},
+		{"without routes", `listen l; bind :81; server s 10.0.0.3:80; http-request replace-path /x/(.*) /\1`, []string{"route */x/* l-2 strip\nroute * l-2\n"}},
 	} {
 		c.run(t, "haproxy.cfg", "defaults; mode http; frontend f; bind :80; use_backend b if { path_beg /app/ }; backend b; server s 10.0.0.2:80; ", "")
 	}

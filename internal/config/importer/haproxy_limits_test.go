@@ -43,7 +43,7 @@ func TestBoundsOfPen(t *testing.T) {
 		warning             string
 	}{
 		{"many names", front + repeat(1000, byName), "route", 1001, ""},
-		{"names times paths", front + repeat(100, byPath) + repeat(100, byName), "route", 100 + 98*101 + 1, "at most 10000 routes"},
+		{"names times paths", front + repeat(100, byPath) + repeat(100, byName), "route", state.MaxRoutes, "at most 10000 routes"},
 		{"all services", repeat(state.MaxServices, section), "listen", state.MaxServices, ""},
 		{"too many services", repeat(state.MaxServices+5, section), "listen", state.MaxServices, "256 services"},
 		{"too many servers", "listen l\nbind :80\n" + repeat(5000, "server s%[1]d 10.0.0.1:%[1]d\n"), "server", state.MaxServers, "at most 4096 servers"},

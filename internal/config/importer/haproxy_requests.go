@@ -7,61 +7,27 @@ import (
 	"strings"
 )
 
-// httpRequest takes a rule about requests over, where pen has something like it.
+// httpRequest takes over a rule about requests.
 func (p *proxy) httpRequest(s *statement) {
-	switch action := s.arg(1); {
-	case action == "deny", action == "allow":
-		p.accessRule(s)
-		p.answerRule(s)
-	case refuses[action]:
-		p.accessRule(s)
-	case action == "redirect", action == "return":
-		p.answerRule(s)
+	switch {
 	case p.headerAction(s):
-	case action == "set-path", strings.HasPrefix(action, "replace-path"):
-		p.rewritePath(s)
-	case action == "auth":
-		p.note(danger, s.at, s.subject(2), noAuth)
-	case strings.HasPrefix(action, "track-sc"), strings.HasPrefix(action, "sc-"):
-		p.note(danger, s.at, s.subject(2), noRates)
-	case strings.HasPrefix(action, "capture"), strings.HasPrefix(action, "set-log-level"):
-		p.note(needless, s.at, s.subject(2), noLog)
-	case action == "use-service" && s.arg(2) == "prometheus-exporter":
+	case s.arg(1) == "use-service" && s.arg(2) == "prometheus-exporter":
 		p.h.notes.add(missing, s.at, s.arg(2), "`metrics PORT` gives figures to Prometheus, under other names")
 		p.stats = append(p.stats, s)
 	default:
-		p.note(danger, s.at, s.subject(2), noChange)
+		p.addRule(s)
 	}
 }
 
-// answerRule notes a rule for readAnswers.
-func (p *proxy) answerRule(s *statement) { p.answerRules = append(p.answerRules, s) }
+var anyHostLine = regexp.MustCompile(`^(?i)\^host: ?(\.\*|\(\.\*\))?\$? host: ?([\w.:-]+)$`)
 
-var (
-	plainRedirect     = regexp.MustCompile(`redirect( code \d+)? scheme https( code \d+)?( (if ! ?|unless )\{ ssl_fc \})?$`)
-	permanentRedirect = regexp.MustCompile(` code 30[18]\b`)
-)
-
-// redirect takes a redirection: one that sends everybody from HTTP to HTTPS means that nobody is
-// served without TLS.
-func (p *proxy) redirect(s *statement) {
-	text := s.text(0)
-	_, condition, conditional := strings.Cut(text, " if ")
-	if !conditional {
-		_, condition, conditional = strings.Cut(text, " unless ")
+// oldRewrite is reqrep and reqirep, of versions before 2.1, which replace a line of the request.
+func (p *proxy) oldRewrite(s *statement) {
+	if m := anyHostLine.FindStringSubmatch(s.arg(1) + " " + s.arg(2)); m != nil {
+		p.header(headerRule{from: s, action: "set", name: "Host", value: m[2], condition: s.text(3)})
+	} else {
+		p.addRule(s)
 	}
-	toHTTPS := strings.Contains(text, "scheme https") || strings.Contains(text, "location https://") || strings.Contains(text, "prefix https://")
-	if toHTTPS && (!conditional || strings.Contains(condition, "ssl_fc") || strings.Contains(condition, "dst_port")) {
-		p.redirects = append(p.redirects, s)
-		if !permanentRedirect.MatchString(text) {
-			p.note(missing, s.at, "redirect", "`redirect https` answers 301 or 308, which browsers remember; haproxy's code is 302 unless another is named")
-		}
-		if !plainRedirect.MatchString(text) {
-			p.note(danger, s.at, "redirect", "`redirect https [PORT]` sends all clients without TLS to the same URL: `route` and `acme_dir` make exceptions, a web server does the rest")
-		}
-		return
-	}
-	p.note(danger, s.at, "redirect", noAnswer)
 }
 
 // errorFile is only a loss if somebody has made the page: the others are what haproxy sends anyway.

@@ -84,7 +84,7 @@ func scanHaproxy(line string, env *environment) ([]word, []string, error) {
 			if err := s.escape(); err != nil {
 				return nil, nil, err
 			}
-		case c == '$' && (s.quote == '"' || s.quote == 0 && strings.HasPrefix(line[s.at:], "${")): // without quotes in addresses
+		case c == '$' && (s.quote == '"' || s.quote == 0 && (strings.HasPrefix(line[s.at:], "${") || s.inAddress())):
 			if err := s.variable(); err != nil {
 				return nil, nil, err
 			}
@@ -98,6 +98,11 @@ func scanHaproxy(line string, env *environment) ([]word, []string, error) {
 	}
 	end()
 	return s.words, s.unknown, nil
+}
+
+// inAddress reports whether the word is an address, in which variables count without quotes too.
+func (s *scanner) inAddress() bool {
+	return len(s.words) == 1 && s.words[0].text == "bind" || len(s.words) == 2 && s.words[0].text == "server"
 }
 
 // escape reads what a backslash stands for. Before other characters it is one itself.

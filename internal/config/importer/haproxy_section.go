@@ -17,24 +17,23 @@ type proxy struct {
 
 	set            map[string]*statement // settings of which the last one counts, by their words
 	binds          []*statement
-	servers        []*statement
-	defaultServer  []word
-	defaultFrom    []config.Pos
+	servers        []serverLine
+	defaultServers []*statement            // so far
 	lists          map[string][]*statement // acl, by name
-	access         []*statement            // who may connect, in order
-	backends       []*statement            // use_backend
-	rules          []backendRule           // those of them that become routes
-	inFile         bool                    // something of it is in the new file
-	redirects      []*statement            // to https
+	ruleLines      []*statement
+	inFile         bool // something of it is in the new file
 	checkRules     []checkRule
 	forwardedRules []headerRule // about X-Forwarded-For and X-Forwarded-Proto
 	headers        []headerRule // those that become `header`
-	strips         []stripRule
-	answerRules    []*statement  // that may answer a request
-	answered       []backendRule // those of them that become routes
-	answer         *answer       // the one that answers all other requests; nil: none
-	stats          []*statement  // that ask for the statistics page
-	notes          []remark      // said if something of the section gets into the new file
+	stats          []*statement // that ask for the statistics page
+	notes          []remark     // said if something of the section gets into the new file
+
+	rules       []*rule            // made of ruleLines
+	listTests   map[string][]*test // made of lists
+	variables   map[string]string  // the fetch for which var(NAME) stands
+	refusesAll  bool               // it has a refusal and no servers
+	reads       bool               // its services can parse requests
+	servesPlain bool               // servers get requests of clients without TLS
 
 	asFrontend, asBackend int          // services with servers that were made of it
 	limited               []config.Pos // its servers that have a maxconn
@@ -80,7 +79,7 @@ func (h *haproxy) section(s *statement) {
 // and what is lost is told where those stand.
 var ignoredSections = merged(
 	dangerous("pen forwards no logs: let the syslog server do it, or give it a service with `protocol udp`", "log-forward"),
-	lost("name the certificate with ssl_certificate, others go into the directory of ssl_sni_path", "crt-store"),
+	lost("name the certificates in `ssl_certificate`", "crt-store"),
 	lost("`acme NAME` and `acme_account` obtain and renew certificates", "acme"),
 	unneeded("pen asks the name servers of the system", "resolvers"),
 	unneeded("systemd starts programs", "program"),
@@ -108,16 +107,15 @@ func (p *proxy) child(s *statement) *proxy {
 	c := &proxy{
 		h: p.h, kind: s.arg(0), name: s.arg(1), at: s.at, lines: []config.Pos{s.at},
 		set: maps.Clone(p.set), lists: map[string][]*statement{},
-		defaultServer: slices.Clip(p.defaultServer), defaultFrom: slices.Clip(p.defaultFrom),
+		defaultServers: slices.Clip(p.defaultServers), listTests: map[string][]*test{}, variables: map[string]string{},
 	}
 	for name, all := range p.lists {
 		c.lists[name] = slices.Clip(all)
 	}
 	c.checkRules = slices.Clip(p.checkRules)
 	if p.kind == "defaults" { // rules of named defaults count for the sections that use them
-		c.access, c.backends, c.redirects = slices.Clip(p.access), slices.Clip(p.backends), slices.Clip(p.redirects)
 		c.notes, c.stats, c.forwardedRules = slices.Clip(p.notes), slices.Clip(p.stats), slices.Clip(p.forwardedRules)
-		c.headers, c.strips, c.answerRules = slices.Clip(p.headers), slices.Clip(p.strips), slices.Clip(p.answerRules)
+		c.headers, c.ruleLines = slices.Clip(p.headers), slices.Clip(p.ruleLines)
 	}
 	return c
 }
@@ -131,9 +129,6 @@ func (p *proxy) note(s severity, at config.Pos, subject, text string) {
 func (p *proxy) used() {
 	p.inFile = true
 	p.h.markTranslated(p.at)
-	for _, s := range p.redirects {
-		p.h.markTranslated(s.at)
-	}
 	for _, n := range p.notes {
 		p.h.notes.add(n.severity, n.at, n.subject, n.text)
 	}

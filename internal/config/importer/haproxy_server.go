@@ -12,7 +12,9 @@ type backendServer struct {
 	serverTLS
 	from         *statement
 	destination  string // port as it was written: nothing, a number, or +N and -N
-	backup       bool
+	emergency    bool   // a backup that must not be checked
+	hasCookie    bool
+	nonStick     bool
 	proxyOut     string // version of the PROXY protocol
 	checked      bool
 	checkTLS     bool
@@ -42,25 +44,41 @@ var serverTreatments = merged(
 	dangerous("no program on the server tells pen how it is: take it out with `penctl server NAME disable`", "agent-check", "agent-addr", "agent-port", "agent-inter", "agent-send"),
 	dangerous("servers get what clients send, or with `http` HTTP/1.1 and gRPC", "proto"),
 	dangerous("a server is checked at its own address", "addr"),
-	unneeded("pen makes the values of its `cookie` itself", "cookie"),
 	dangerous(noAnswer, "redir"),
 	dangerous("pen reaches servers directly", "socks4", "namespace", "check-via-socks4"),
 	dangerous("a server is judged by its own checks and by connecting to it", "track", "observe", "on-error", "error-limit"),
 	dangerous("connections to backup servers stay when a server is back: `penctl server NAME close` ends them", "on-marked-up"),
-	unneeded(byItself, "downinter", "init-addr", "resolve-net", "resolve-opts",
-		"stick", "non-stick", "no-agent-check", "init-state"),
+	unneeded(byItself, "downinter", "init-addr", "resolve-net", "resolve-opts", "no-agent-check", "init-state"),
 	unneeded(notNeeded, "minconn", "maxqueue", "strict-maxconn", "id", "tfo", "no-tfo", "tcp-ut", "max-reuse", "pool-low-conn", "pool-max-conn", "pool-purge-delay", "ws", "ciphers", "ciphersuites",
 		"ssl-max-ver", "ssl-min-ver", "no-sslv3", "no-tlsv10", "no-tlsv11", "no-tlsv12", "no-tlsv13", "force-tlsv12", "force-tlsv13", "force-tlsv10", "force-tlsv11", "force-sslv3",
 		"ssl-reuse", "no-ssl-reuse", "tls-tickets", "no-tls-tickets", "allow-0rtt", "check-alpn", "check-proto", "log-proto", "guid", "interface", "pool-conn-name",
 		"hash-key", "log-bufsize", "curves", "sigalgs", "client-sigalgs", "proxy-v2-options"),
 )
 
-// backendServers are the servers of a section, with what its default-server lines say.
-func (p *proxy) backendServers() (all []backendServer) {
-	for _, at := range p.defaultFrom {
-		p.h.markTranslated(at)
+// serverLine is a server with the default-server lines that precede it.
+type serverLine struct {
+	*statement
+	defaults []*statement
+}
+
+func (p *proxy) addServer(s *statement) {
+	p.servers = append(p.servers, serverLine{s, p.defaultServers})
+}
+
+// followsClientPort reports whether a server's port depends on the one to which the client came.
+func followsClientPort(s serverLine) bool {
+	address := s.arg(2)
+	if s.arg(0) == "server-template" {
+		address = s.arg(3)
 	}
-	for _, s := range p.servers {
+	host, port, _ := splitAddress(address)
+	return port == "" && !strings.HasPrefix(host, "/") && !strings.HasPrefix(host, "_") || strings.ContainsAny(port, "+-")
+}
+
+// backendServers are the servers of a section.
+func (p *proxy) backendServers() (all []backendServer) {
+	for _, line := range p.servers {
+		s := line.statement
 		p.h.markTranslated(s.at)
 		first, count := 2, 1
 		prefix := ""
@@ -78,8 +96,11 @@ func (p *proxy) backendServers() (all []backendServer) {
 		if !p.serverAddress(&b, s, first) {
 			continue
 		}
-		b.options(p, s, p.defaultServer, true)
-		b.options(p, s, s.words[first+1:], false)
+		for _, d := range line.defaults {
+			p.h.markTranslated(d.at)
+			b.options(p, d, d.words[1:])
+		}
+		b.options(p, s, s.words[first+1:])
 		if !p.discover(&b, prefix != "") {
 			continue
 		}
@@ -137,23 +158,14 @@ func (p *proxy) serverAddress(b *backendServer, s *statement, i int) bool {
 }
 
 // options takes over what stands behind a server, or in default-server.
-func (b *backendServer) options(p *proxy, s *statement, options []word, inherited bool) {
-	say := func(sev severity, subject, text string) {
-		if inherited {
-			for _, at := range p.defaultFrom {
-				p.h.notes.add(sev, at, subject, text)
-			}
-			return
-		}
-		p.h.notes.add(sev, s.at, subject, text)
-	}
+func (b *backendServer) options(p *proxy, s *statement, options []word) {
 	for i := 0; i < len(options); i++ {
 		option, value := options[i].text, ""
 		if serverValued[option] {
 			if i++; i >= len(options) {
 				at := s.at
 				at.Column = options[i-1].column
-				p.h.notes.mistake(at, "server %s: %s without a value", s.arg(1), option)
+				p.h.notes.mistake(at, "server %s: %s without a value", b.name, option)
 				return
 			}
 			value = options[i].text
@@ -163,7 +175,7 @@ func (b *backendServer) options(p *proxy, s *statement, options []word, inherite
 			if err != nil || n < 0 {
 				at := s.at
 				at.Column = options[i].column
-				p.h.notes.mistake(at, "server %s: %s %q is no number", s.arg(1), option, value)
+				p.h.notes.mistake(at, "server %s: %s %q is no number", b.name, option, value)
 				return
 			}
 			*to = n
@@ -173,6 +185,10 @@ func (b *backendServer) options(p *proxy, s *statement, options []word, inherite
 			number(&b.weight)
 		case "maxconn":
 			number(&b.max)
+		case "cookie":
+			b.hasCookie = true
+		case "stick", "non-stick":
+			b.nonStick = option == "non-stick"
 		case "backup":
 			b.backup = true
 		case "disabled":
@@ -234,7 +250,7 @@ func (b *backendServer) options(p *proxy, s *statement, options []word, inherite
 			if !ok {
 				t = treatment{severity: danger, text: unknownWord}
 			}
-			say(t.severity, option, t.text)
+			p.h.notes.add(t.severity, s.at, option, t.text)
 		}
 	}
 }

@@ -51,7 +51,7 @@ func (h *haproxy) settings(s *service, p, back *proxy) {
 		h.forwarded(s, p, back)
 		h.requestSettings(s, p, back)
 		for _, one := range []*proxy{p, back} {
-			if one.http() && len(p.rules) == 0 && !p.sharesConnections(back) {
+			if one.http() && !p.sharesConnections(back) {
 				h.notes.add(needless, one.set["mode"].at, "mode http", "requests of one connection go to one server")
 			}
 		}
@@ -137,7 +137,8 @@ func (h *haproxy) proxyHeaders(s *service, servers []backendServer) {
 		}
 		if b.proxyOut != version {
 			h.notes.add(danger, b.at, "send-proxy", "all servers of a service get a PROXY header of one version, or none: here none does")
-			return
+			version = ""
+			break
 		}
 	}
 	if version != "" {

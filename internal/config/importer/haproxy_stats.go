@@ -15,6 +15,7 @@ func (h *haproxy) statsPage(to *setup, p *proxy) {
 		p.leaveOut(missing, "pen has one status page, at the TCP port of `web`")
 		return
 	}
+	p.get("mode")
 	first := listeners[0]
 	to.head = append(to.head, line{first.from.at, []string{"web", strconv.Itoa(first.port)}})
 	for _, l := range listeners {
@@ -27,8 +28,12 @@ func (h *haproxy) statsPage(to *setup, p *proxy) {
 			h.notes.add(missing, s.at, s.subject(2), "the page of `web` has no passwords: see `control_acl` and `control_tokens`")
 		}
 	}
-	for _, s := range p.access {
-		h.notes.add(missing, s.at, s.subject(2), "`control_acl` says who may see the page of `web`")
+	for _, r := range p.rules {
+		if r.refuses || r.accepts {
+			r.report(missing, "`control_acl` says who may see the page of `web`")
+		} else if r.to != p {
+			r.report(missing, "the port of `web` has /healthz and /readyz, and no other answers")
+		}
 	}
 	h.notes.add(needless, p.at, "stats", "the page of `web` is at /, and has /metrics for Prometheus and /api/v1 for scripts")
 	for _, n := range p.notes {

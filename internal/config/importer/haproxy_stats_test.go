@@ -8,7 +8,7 @@ func TestStatisticsPageBecomesWeb(t *testing.T) {
 		{"on loopback", page + "127.0.0.1:8404", []string{"web 8404\n", "!warning"}},
 		{"for everybody", page + ":8404", []string{"web 8404\n", "warning: bind *:8404"}},
 		{"with a password", page + "127.0.0.1:8404; stats auth anna:sesame", []string{"warning: stats auth", "!sesame"}},
-		{"with a monitor", page + "127.0.0.1:8404; monitor-uri /up", []string{"danger: monitor-uri"}},
+		{"with a monitor", page + "127.0.0.1:8404; monitor-uri /up", []string{"warning: monitor-uri"}},
 		{"two", page + "127.0.0.1:8404; " + page + "127.0.0.1:8405", []string{"!web 8405", "pen has one status page"}},
 		{"at the port of a service", "stats uri /stats", []string{"!\nweb ", "warning: stats"}},
 	} {

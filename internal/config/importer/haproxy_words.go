@@ -13,7 +13,7 @@ type treatment struct {
 
 // What is said about several words is the same text, so that it is said once.
 const (
-	noRules        = "`route NAME[/PATH] SERVICE` goes by names and the beginning of paths: say it with these, or give these servers a port of their own"
+	noRules        = "`route NAME[/PATH] SERVICE` goes by names and paths: say it with these, or give these servers a port of their own"
 	noChange       = "pen changes only headers, with `header`, and cuts off prefixes of paths: let the servers do the rest"
 	noAnswer       = "`respond` and `redirect to` give a fixed answer to the names and paths of a `route`: let a web server do the rest"
 	noFilter       = "these requests get through now: a `route` to a service with `respond 403` refuses names and paths, and the servers must refuse the rest"
@@ -72,7 +72,7 @@ func settingName(s *statement) string {
 // proxyWords are the words of defaults, frontend, backend and listen; the more exact row of two
 // words counts.
 var proxyWords = merged(
-	kept("mode", "balance", "maxconn", "backlog", "source", "default_backend", "stick-table", "log", "cookie", "http-reuse", "disabled", "hash-type",
+	kept("mode", "balance", "maxconn", "backlog", "source", "default_backend", "stick-table", "log", "cookie", "http-reuse", "disabled", "hash-type", "retry-on",
 		"timeout connect", "timeout client", "timeout server", "timeout tunnel", "timeout check", "timeout queue",
 		"stick on", "stick match", "stick store-request",
 		"option forwardfor", "option httpchk", "option allbackups",
@@ -80,18 +80,16 @@ var proxyWords = merged(
 		"option mysql-check", "option pgsql-check", "option redis-check", "option smtpchk", "option ldap-check", "option ssl-hello-chk", "option tcp-check", "option external-check"),
 	map[string]treatment{
 		"bind":            {translate: (*proxy).bind},
-		"server":          {translate: func(p *proxy, s *statement) { p.servers = append(p.servers, s) }},
-		"server-template": {translate: func(p *proxy, s *statement) { p.servers = append(p.servers, s) }},
-		"default-server": {translate: func(p *proxy, s *statement) {
-			p.defaultServer = append(p.defaultServer, s.words[1:]...)
-			p.defaultFrom = append(p.defaultFrom, s.at)
-		}},
-		"acl":         {translate: func(p *proxy, s *statement) { p.lists[s.arg(1)] = append(p.lists[s.arg(1)], s) }},
-		"use_backend": {translate: func(p *proxy, s *statement) { p.backends = append(p.backends, s) }},
-		"http-check":  {translate: (*proxy).addCheckRule},
-		"tcp-check":   {translate: (*proxy).addCheckRule},
+		"server":          {translate: (*proxy).addServer},
+		"server-template": {translate: (*proxy).addServer},
+		"default-server":  {translate: func(p *proxy, s *statement) { p.defaultServers = append(p.defaultServers, s) }},
+		"monitor-uri":     {translate: (*proxy).addRule},
+		"acl":             {translate: func(p *proxy, s *statement) { p.lists[s.arg(1)] = append(p.lists[s.arg(1)], s) }},
+		"use_backend":     {translate: (*proxy).addRule},
+		"http-check":      {translate: (*proxy).addCheckRule},
+		"tcp-check":       {translate: (*proxy).addCheckRule},
 		"dispatch": {translate: func(p *proxy, s *statement) {
-			p.servers = append(p.servers, &statement{at: s.at, words: []word{{text: "server"}, {text: "dispatch"}, {text: s.arg(1), column: s.pos(1).Column}}})
+			p.addServer(&statement{at: s.at, words: []word{{text: "server"}, {text: "dispatch"}, {text: s.arg(1), column: s.pos(1).Column}}})
 		}},
 		"stats":                  {translate: func(p *proxy, s *statement) { p.stats = append(p.stats, s) }},
 		"enabled":                {translate: func(p *proxy, s *statement) { delete(p.set, "disabled"); p.h.markTranslated(s.at) }},
@@ -99,17 +97,17 @@ var proxyWords = merged(
 		"contimeout":             {translate: renamed("timeout", "connect")},
 		"clitimeout":             {translate: renamed("timeout", "client")},
 		"srvtimeout":             {translate: renamed("timeout", "server")},
-		"tcp-request connection": {translate: (*proxy).accessRule},
-		"tcp-request session":    {translate: (*proxy).accessRule},
-		"tcp-request content":    {translate: (*proxy).accessRule},
+		"tcp-request connection": {translate: (*proxy).addRule},
+		"tcp-request session":    {translate: (*proxy).addRule},
+		"tcp-request content":    {translate: (*proxy).addRule},
 		"http-request":           {translate: (*proxy).httpRequest},
-		"block":                  {translate: (*proxy).accessRule},
-		"redirect":               {translate: (*proxy).answerRule},
+		"block":                  {translate: (*proxy).addRule},
+		"redirect":               {translate: (*proxy).addRule},
 		"errorfile":              {translate: (*proxy).errorFile},
 		"reqadd":                 {translate: (*proxy).oldHeader},
 		"rspadd":                 {translate: (*proxy).oldHeader},
-		"reqrep":                 {translate: (*proxy).rewritePath},
-		"reqirep":                {translate: (*proxy).rewritePath},
+		"reqrep":                 {translate: (*proxy).oldRewrite},
+		"reqirep":                {translate: (*proxy).oldRewrite},
 		"http-response":          {translate: (*proxy).httpResponse},
 		"http-after-response":    {translate: (*proxy).httpResponse},
 	},
@@ -119,14 +117,15 @@ var proxyWords = merged(
 		"compression", "http-send-name-header", "unique-id-header", "unique-id-format", "option originalto"),
 	dangerous(noFilter, "reqdeny", "reqideny", "reqallow", "reqiallow", "reqpass", "reqipass", "reqtarpit", "reqitarpit", "rspdeny", "rspideny"),
 	dangerous(noRates, "rate-limit"),
-	dangerous("the port of `web` has /healthz and /readyz", "monitor-uri", "monitor", "monitor-net"),
+	dangerous("the port of `web` has /healthz and /readyz", "monitor", "monitor-net"),
 	lost(noErrorPages, "errorloc", "errorloc302", "errorloc303", "errorfiles", "http-error"),
 	dangerous(noCookie, "appsession", "persist", "stick store-response", "stick"),
+	dangerous("a client whose server is down gets another one", "option persist"),
 	lost(noMail, "email-alert"),
 	dangerous("pen connects to servers that are named, not to where the client wanted to go", "option transparent", "transparent"),
 	unneeded(noLog, "log-format", "error-log-format", "log-format-sd", "log-tag", "capture", "declare", "option dontlognull", "option dontlog-normal",
 		"option log-separate-errors", "option logasap", "option log-health-checks", "log-steps"),
-	unneeded(byItself, "option redispatch", "redispatch", "retries", "option persist", "option clitcpka", "option splice-auto", "option splice-request",
+	unneeded(byItself, "option redispatch", "redispatch", "retries", "option clitcpka", "option splice-auto", "option splice-request",
 		"option splice-response", "option contstats", "option socket-stats", "option tcp-smart-accept", "option tcp-smart-connect", "tcp-request inspect-delay",
 		"tcp-response inspect-delay"),
 	unneeded(notReadingHTTP, "option http-server-close", "option http-keep-alive", "option httpclose", "option forceclose", "option http-pretend-keepalive",
@@ -135,7 +134,7 @@ var proxyWords = merged(
 		"option accept-unsafe-violations-in-http-response", "option http-use-proxy-header", "option h1-case-adjust-bogus-client",
 		"option h1-case-adjust-bogus-server", "option disable-h2-upgrade", "option http-restrict-req-hdr-names", "option idle-close-on-response",
 		"option checkcache", "option http-drop-request-trailers", "option http-drop-response-trailers",
-		"timeout http-request", "timeout http-keep-alive", "max-keep-alive-queue", "retry-on", "option httpslog"),
+		"timeout http-request", "timeout http-keep-alive", "max-keep-alive-queue", "option httpslog"),
 	unneeded(notNeeded, "timeout client-fin", "timeout server-fin", "timeout client-hs", "timeout tarpit", "description", "id", "fullconn", "bind-process", "guid", "option abortonclose", "option nolinger", "option independent-streams",
 		"max-session-srv-conns", "clitcpka-cnt", "clitcpka-idle", "clitcpka-intvl", "srvtcpka-cnt", "srvtcpka-idle", "srvtcpka-intvl",
 		"dynamic-cookie-key", "load-server-state-from-file", "server-state-file-name", "external-check", "hash-balance-factor", "hash-preserve-affinity"),

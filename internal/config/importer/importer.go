@@ -136,6 +136,7 @@ func (j *importJob) files(index int) []File {
 		to.keepOwnServices(index == 0, j.notes)
 	}
 	to.shareTables(j.notes)
+	to.serveOnStandbys()
 
 	w := writer{notes: j.notes}
 	if j.Dir != "" {
@@ -145,6 +146,7 @@ func (j *importJob) files(index int) []File {
 		}
 	}
 	w.setup(to)
+	w.verify()
 	file.Text = w.draft.withDangers(j.notes.dangers).text()
 	return append(w.scripts, file)
 }

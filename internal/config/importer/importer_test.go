@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
+	"pen/state"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -41,6 +42,26 @@ func translated(t testing.TB, sources ...*source) (file, notes string, complete 
 	return string(files[0].Text), report.String(), n.Complete()
 }
 
+// checked returns the settings of a new file, which has to pass `pen --check` apart from the machine.
+// It may lack what no source has named: the nodes, or anything to listen on.
+func checked(t testing.TB, file string) *state.View {
+	t.Helper()
+	statements, err := config.ParseReader("pen.conf", strings.NewReader(file))
+	if err != nil {
+		t.Fatalf("%v in\n%s", err, file)
+	}
+	plan, err := config.Planner{Resolve: inventAddress}.Plan(t.Context(), statements)
+	if err != nil {
+		t.Fatalf("%v in\n%s", err, file)
+	}
+	for _, f := range (config.Checker{}).Examine(plan, statements) {
+		if f.Severity == config.SeverityError && !strings.Contains(f.What, "has no nodes") && !strings.HasPrefix(f.What, "no listener") {
+			t.Errorf("%v in\n%s", f, file)
+		}
+	}
+	return plan.View
+}
+
 // The samples show what becomes of whole files: testdata/NAME has the old ones, the new one in
 // pen.conf, and what is told in notes.txt.
 func TestSamples(t *testing.T) {
@@ -63,9 +84,7 @@ func TestSamples(t *testing.T) {
 			file, notes, _ := translated(t, sources...)
 			golden(t, filepath.Join(dir, "pen.conf"), file)
 			golden(t, filepath.Join(dir, "notes.txt"), notes)
-			if _, err := config.ParseReader("pen.conf", strings.NewReader(file)); err != nil {
-				t.Errorf("pen does not read it: %v", err)
-			}
+			checked(t, file)
 		})
 	}
 }
@@ -86,7 +105,7 @@ func golden(t *testing.T, path, got string) {
 	}
 }
 
-// Whatever stands in a file, what comes out is one of pen, and no line is gone without a word.
+// Whatever stands in a file, what comes out passes `pen --check`, and each note has its place.
 func FuzzHaproxy(f *testing.F) { fuzz(f, "haproxy.cfg", "global\n") }
 
 func FuzzKeepalived(f *testing.F) { fuzz(f, "keepalived.conf", "global_defs {\n}\n") }
@@ -101,7 +120,7 @@ func fuzz(f *testing.F, name, first string) {
 		f.Add(string(text))
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if strings.Contains(text, "include") {
+		if strings.Contains(text, "include") || strings.Contains(text, "-f /") || strings.Contains(text, "crt-list /") {
 			t.Skip("reads files of this machine")
 		}
 		s, err := newSource(name, []byte(first+text))
@@ -109,9 +128,7 @@ func fuzz(f *testing.F, name, first string) {
 			t.Skip(err)
 		}
 		file, notes, _ := translated(t, s)
-		if _, err := config.ParseReader("pen.conf", strings.NewReader(file)); err != nil {
-			t.Errorf("%v in\n%s", err, file)
-		}
+		checked(t, file)
 		for line := range strings.Lines(notes) {
 			if !strings.HasPrefix(line, name+":") && !strings.HasSuffix(line, " more mistakes\n") {
 				t.Errorf("a note without its place: %q", line)

@@ -15,6 +15,7 @@ type translation struct {
 func (c translation) run(t *testing.T, file, head, tail string) {
 	t.Run(c.name, func(t *testing.T) {
 		out, notes, _ := translated(t, parseSource(t, file, strings.ReplaceAll(head+c.text+tail, "; ", "\n")+"\n"))
+		checked(t, out)
 		for _, w := range c.want {
 			if w == "!warning" && strings.Contains(notes, ": danger: ") {
 				t.Errorf("want no danger in\n%s%s", out, notes)
@@ -29,15 +30,14 @@ func (c translation) run(t *testing.T, file, head, tail string) {
 // What changes who is served, or by whom, is in the new file or is a warning, also where it is
 // only a part of a line.
 func TestNoSilentLossOfHaproxy(t *testing.T) {
-	const checked = "default-server check; "
+	const checked = "listen c; bind :81; server b 10.0.0.2:80 check; "
 	for _, c := range []translation{
 		{"queue", "mode tcp; server b 10.0.0.2:80 maxconn 9; timeout queue 7s; maxconn 300", []string{"queue 150\n", "queue_timeout 7\n", "!warning"}},
 		{"queue as long as a connect", "server b 10.0.0.2:80 maxconn 9; timeout connect 4s", []string{"queue_timeout 4\n"}},
 		{"accept ends one stage", "tcp-request connection accept if { src 10.0.0.0/8 }; http-request deny if { src 10.1.0.0/16 }", []string{"deny 10.1.0.0/16", "!permit 10.0.0.0/8", "!warning"}},
 		{"two stages refuse", "http-request deny unless { src 10.0.0.0/8 }; tcp-request connection reject if { src 10.1.0.0/16 }", []string{"deny 10.1.0.0/16\nacl web permit 10.0.0.0/8", "!warning"}},
-		{"two stages permit", "tcp-request connection reject unless { src 10.0.0.0/8 }; http-request deny unless { src 10.1.0.0/16 }", []string{"permit 10.0.0.0/8", "danger: http-request deny: a service has one"}},
-		{"exception of a refusal", "http-request allow if { path /open }; http-request deny", []string{"danger: http-request allow: "}},
-		{"addresses in a file", "tcp-request connection reject unless { src -f /etc/friends }", []string{"danger", "`client_acl`"}},
+		{"two stages permit", "tcp-request connection reject unless { src 10.0.0.0/8 }; http-request deny unless { src 10.1.0.0/16 }", []string{"permit 10.1.0.0/16", "!permit 10.0.0.0/8", "!warning"}},
+		{"exception of a refusal", "http-request allow if { path /open }; http-request deny", []string{"route *=/open web-2\nroute * web-403\n", "!warning"}},
 		{"rates", "tcp-request connection reject if { src_conn_rate gt 9 }", []string{"client_rate"}},
 		{"TLS 1.3 alone", "bind :443 ssl crt a.pem; global; ssl-default-bind-options no-tlsv12", []string{"ssl_option no_tlsv1.2"}},
 		{"IPv6 alone", "bind :::81 v6only", []string{"danger: v6only"}},
@@ -55,7 +55,7 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"FastCGI", "server b 10.0.0.2:9000 proto fcgi", []string{"danger: proto"}},
 		{"log elsewhere", "log 10.0.0.9:514 local0", []string{"warning: log 10.0.0.9:514"}},
 		{"log here", "log 127.0.0.1:514 local0", []string{"access_log syslog", "!warning"}},
-		{"the only backend", "frontend f; bind :81; use_backend web if { src 10.0.0.0/8 }", []string{"everybody gets these servers now"}},
+		{"the only backend", "frontend f; bind :81; use_backend web if { src 10.0.0.0/8 }", []string{"acl f permit 10.0.0.0/8\n", "listen 81\nclient_acl f\n"}},
 		{"listen with a backend", "default_backend other; backend other; server o 10.0.0.7:80", []string{"address 10.0.0.7", "!address 10.0.0.1"}},
 		{"disabled backend", "frontend f; bind :81; default_backend b; backend b; disabled; server o 10.0.0.7:80", []string{"!address 10.0.0.7"}},
 		{"exporter", "frontend f; bind :8404; http-request use-service prometheus-exporter", []string{"warning", "`metrics PORT`"}},
@@ -66,7 +66,7 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"letters behind the unit", "timeout client 15min; timeout connect 3000msec", []string{"idle_timeout 900\n", "timeout 3\n", "!error"}},
 		{"crypto policy", "bind :443 ssl crt a.pem; global; ssl-default-bind-ciphers PROFILE=SYSTEM", []string{"!ssl_ciphers", "note: PROFILE=SYSTEM"}},
 		{"old ciphers alone", "bind :443 ssl crt a.pem ciphers AES256-SHA:RC4", []string{"!ssl_ciphers", "warning: ciphers"}},
-		{"directory of certificates", "bind :443 ssl crt testdata", []string{"warning: crt testdata"}},
+		{"directory of certificates", "bind :443 ssl crt testdata", []string{"ssl_certificate testdata\n", "!warning"}},
 		{"weight 0 of all", "listen idle; bind :81; server o 10.0.0.7:80 weight 0", []string{"name o state drain"}},
 	} {
 		c.run(t, "haproxy.cfg", "defaults; mode http; listen web; bind :80; server a 10.0.0.1:80; ", "")

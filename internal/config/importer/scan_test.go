@@ -26,6 +26,7 @@ func TestScanHaproxy(t *testing.T) {
 		`tcp-check send info\r\n`:                 {"tcp-check", "send", "info\r\n"},
 		`tcp-check send \x41\x0a`:                 {"tcp-check", "send", "A\n"},
 		`reqrep ^([^\ :]*)\ /a(.*) \1$`:           {"reqrep", "^([^ :]*) /a(.*)", `\1$`},
+		`bind *:$WEB`:                             {"bind", "*:10.0.0.1"},
 		`a ""`:                                    {"a", ""},
 		"\tserver\ts\t10.0.0.1:80#c":              {"server", "s", "10.0.0.1:80"},
 	} {

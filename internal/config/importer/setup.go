@@ -60,6 +60,8 @@ type service struct {
 	backup  *server
 	routes  []route
 
+	everyNode bool // the source serves it on standbys too
+
 	table   string // names the memory of clients, which services with the same name share
 	follows *service
 }
@@ -83,6 +85,8 @@ type server struct {
 	prio       int
 	maintained bool // gets no clients until somebody says so
 	drained    bool // gets only those that it knows
+	backup     bool // gets clients only while no other is available
+	sticky     bool // and keeps them afterwards
 	hooks      []hook
 
 	discovered bool   // stands for a slot of `discover`, with address as its name
@@ -190,6 +194,12 @@ func (s *server) words(number int) []string {
 	pair(s.name != "", "name", s.name)
 	pair(s.maintained, "state", "maint")
 	pair(s.drained && !s.maintained, "state", "drain")
+	if s.backup {
+		words = append(words, "backup")
+	}
+	if s.sticky {
+		words = append(words, "sticky")
+	}
 	return words
 }
 
@@ -229,5 +239,19 @@ func (s *setup) withoutItself(notes *Notes) {
 			return itself != nil
 		})
 	}
-	s.services = slices.DeleteFunc(s.services, func(o *service) bool { return len(o.servers)+len(o.routes) == 0 && !o.answersItself() })
+	// One behind a route stays, or its clients would take another route.
+	s.services = slices.DeleteFunc(s.services, func(o *service) bool {
+		return o.listen != "" && len(o.servers)+len(o.routes) == 0 && !o.answersItself()
+	})
+}
+
+// serveOnStandbys lets every node serve what haproxy served on other addresses than the virtual ones.
+func (s *setup) serveOnStandbys() {
+	for _, o := range s.services {
+		host, port, _ := splitAddress(o.listen)
+		addr, _ := netip.ParseAddr(host)
+		if s.clustered() && o.everyNode && !s.hasAddress(addr) && (port != "" || strings.HasPrefix(host, "/")) {
+			o.lines = slices.Insert(o.lines, 0, line{o.at, []string{"serve_standby"}})
+		}
+	}
 }

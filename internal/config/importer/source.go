@@ -46,13 +46,15 @@ func (s *statement) arg(i int) string {
 	return ""
 }
 
-// text is the words from the i-th on.
-func (s *statement) text(i int) string {
-	var all []string
+// text is the words from the i-th on, joined by blanks.
+func (s *statement) text(i int) string { return strings.Join(s.args(i), " ") }
+
+// args are the words from the i-th on.
+func (s *statement) args(i int) (all []string) {
 	for ; i < len(s.words); i++ {
 		all = append(all, s.words[i].text)
 	}
-	return strings.Join(all, " ")
+	return all
 }
 
 // maxSource bounds a file, in bytes. pen has 256 services, which is far less.

@@ -46,7 +46,7 @@ func (w *writer) setup(s *setup) {
 				}
 				w.add(service.name, line{r.at, words})
 			} else {
-				notes.add(danger, r.at, "use_backend", "its servers are not in the new file, so its clients take another route")
+				notes.add(danger, r.at, "", "the service for this rule is not in the new file, so its clients take another route")
 			}
 		}
 	}
@@ -66,10 +66,19 @@ func unique(taken map[string]bool, name string) string {
 func (w *writer) add(service string, l line) {
 	if err := new(config.Draft).Add(service, l.words...); err != nil {
 		text, _, _ := strings.Cut(err.Error(), "\n")
-		w.notes.add(danger, l.at, "", fmt.Sprintf("%q is nothing that pen takes: %s", strings.Join(l.words, " "), text))
+		w.leaveOut(l, text)
 		return
 	}
 	w.draft = append(w.draft, entry{line: l, service: service})
+}
+
+// leaveOut reports a line that pen refuses.
+func (w *writer) leaveOut(l line, why string) {
+	severity := danger
+	if l.words[0] == "web" || l.words[0] == "ssl_alpn" {
+		severity = missing
+	}
+	w.notes.add(severity, l.at, "", fmt.Sprintf("%q is left out, because pen refuses it: %s", strings.Join(l.words, " "), why))
 }
 
 func (w *writer) service(s *service, clustered bool) {

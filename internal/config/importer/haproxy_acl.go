@@ -1,0 +1,309 @@
+package importer
+
+import (
+	"cmp"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// truth is whether a condition holds. "And" is min, and "or" is max.
+type truth uint8
+
+const (
+	no    truth = iota
+	maybe       // it depends on something that pen cannot test
+	yes
+)
+
+func truthOf(b bool) truth {
+	if b {
+		return yes
+	}
+	return no
+}
+
+func (t truth) negatedIf(not bool) truth {
+	if not {
+		return yes - t
+	}
+	return t
+}
+
+// request stands for all requests that take one route and come from one class of clients. In name and
+// path, * is any text that no acl looks for. Empty fields are not known yet.
+type request struct {
+	*frontend
+	*listener
+	name, path string
+	source     netip.Prefix
+}
+
+// sample is what a test looks at.
+type sample uint8
+
+const (
+	ofUnknown sample = iota
+	ofNothing        // always true
+	ofSource
+	ofPort
+	ofTLS
+	ofHTTP
+	ofHello
+	ofPath
+	ofHost
+	ofSNI       // of a handshake that haproxy ends
+	ofPassedSNI // of one that it passes through
+)
+
+func (s sample) isName() bool { return s >= ofHost }
+
+var samples = map[string]sample{
+	"always_true": ofNothing, "src": ofSource, "dst_port": ofPort, "ssl_fc": ofTLS, "req.proto_http": ofHTTP,
+	"req.ssl_hello_type": ofHello, "req_ssl_hello_type": ofHello, "path": ofPath, "url": ofPath,
+	"hdr(host)": ofHost, "req.hdr(host)": ofHost, "ssl_fc_sni": ofSNI, "req.ssl_sni": ofPassedSNI, "req_ssl_sni": ofPassedSNI,
+}
+
+var predefinedLists = map[string][]string{"TRUE": {"always_true"}, "HTTP": {"req.proto_http"}, "LOCALHOST": {"src", "127.0.0.0/8", "::1"}}
+
+// test is one line of an acl, or what stands between braces.
+type test struct {
+	sample   sample
+	patterns []pattern
+	networks map[netip.Prefix]bool
+	ports    []int
+	inexact  string // how haproxy matches more than the patterns do
+}
+
+var (
+	methodSuffix = regexp.MustCompile(`_(beg|end|sub|dir|dom|reg)\b`)
+	// plainName are converters that do to a name what routes do anyway.
+	plainName = strings.NewReplacer(",lower", "", ",host_only", "", ",field(1,:)", "", ",word(1,:)", "", ",regsub(:[0-9]+$,)", "")
+)
+
+// readTest reads `FETCH [FLAG...] VALUE...`.
+func (p *proxy) readTest(s *statement, args []string) *test {
+	if len(args) == 0 {
+		return &test{}
+	}
+	fetch, method := strings.ToLower(cmp.Or(p.variables[args[0]], args[0])), "str"
+	if m := methodSuffix.FindStringSubmatch(fetch); m != nil {
+		fetch, method = strings.Replace(fetch, m[0], "", 1), m[1]
+	}
+	t := &test{sample: samples[fetch]}
+	if converted := samples[plainName.Replace(fetch)]; converted.isName() {
+		t.sample = converted
+	}
+	var values []string
+	ignoreCase := false
+	for args = args[1:]; t.sample != ofUnknown && len(args) > 0 && strings.HasPrefix(args[0], "-"); args = args[1:] {
+		switch flag := args[0]; {
+		case flag == "-i":
+			ignoreCase = true
+		case flag == "-m" && len(args) > 1:
+			method, args = args[1], args[1:]
+		case flag == "-f" && len(args) > 1:
+			lines, ok := p.h.listFile(s, args[1])
+			if !ok {
+				if t.sample != ofSource {
+					return &test{}
+				}
+				lines = []string{"0.0.0.0"} // no client has it, and it shows where the addresses belong
+			}
+			values, args = append(values, lines...), args[1:]
+		case flag != "-n" && flag != "--":
+			return &test{}
+		}
+	}
+	if fetch == "url" && (method != "beg" || strings.Contains(strings.Join(args, ""), "?")) || t.sample < ofPath && method != "str" && method != "ip" {
+		return &test{}
+	}
+	if values = append(values, args...); len(values) == 0 && t.sample >= ofPath {
+		return &test{}
+	}
+	t.networks = map[netip.Prefix]bool{}
+	for _, value := range values {
+		if !t.add(method, value, ignoreCase) {
+			return &test{}
+		}
+	}
+	return t
+}
+
+// add reports whether a value can be read.
+func (t *test) add(method, value string, ignoreCase bool) bool {
+	switch t.sample {
+	case ofUnknown, ofNothing, ofHTTP:
+		return false
+	case ofTLS, ofHello:
+		return value == "1"
+	case ofSource:
+		network, ok := parseNetwork(value)
+		t.networks[network] = true
+		return ok
+	case ofPort:
+		port, err := strconv.Atoi(value)
+		t.ports = append(t.ports, port)
+		return err == nil || value == "eq"
+	}
+	if t.sample == ofPath && method == "dom" || t.sample != ofPath && method == "dir" {
+		return false
+	}
+	patterns := patternsOf(method, value, ignoreCase || t.sample.isName())
+	for _, p := range patterns {
+		if t.sample.isName() {
+			t.addName(p, method)
+			continue
+		}
+		p.routable = (p.start || p.end) && isRoute(routePattern(anyName, p.path()))
+		if t.patterns = append(t.patterns, p); ignoreCase && strings.ToLower(p.text) != strings.ToUpper(p.text) {
+			p.text = strings.ToLower(p.text)
+			t.patterns = append(t.patterns, p)
+			t.inexact = "routes compare paths in their case, so /API is not /api: add a `route` for each other spelling that matters"
+		}
+	}
+	return len(patterns) > 0
+}
+
+func (t *test) addName(p pattern, method string) {
+	name, port, hasPort := strings.Cut(strings.ToLower(p.text), ":")
+	if p.text = name; hasPort {
+		p.port, _ = strconv.Atoi(port)
+		if p.end = true; p.start {
+			p.more = nil
+		}
+	}
+	p.routable = p.end && len(p.names()) > 0 && (p.start || name[0] == '.')
+	isDomain := strings.Contains(strings.Trim(name, "."), ".") && name[0] != '-' && isRoute(strings.Trim(name, "."))
+	if !p.routable && isDomain && (p.end || method == "dom") {
+		p.routable = true
+		t.inexact = "the routes match this domain and the names below it, and haproxy also other names that contain it: add a `route` for each that matters"
+	}
+	t.patterns = append(t.patterns, p)
+}
+
+// subject returns the text in which the patterns are looked for, and whether requests have one.
+func (t *test) subject(q *request) (text string, present truth) {
+	switch t.sample {
+	case ofPath:
+		return q.path, max(truthOf(q.reads), maybe)
+	case ofHost:
+		return q.name, max(truthOf(q.reads), maybe)
+	case ofSNI:
+		return q.name, truthOf(q.tls)
+	case ofPassedSNI:
+		return q.name, truthOf(!q.tls && !q.reads)
+	}
+	return "", maybe
+}
+
+func (t *test) holds(q *request) (result truth) {
+	q.h.steps += 1 + len(t.patterns)
+	switch {
+	case t.sample == ofNothing, t.sample == ofHTTP && q.reads, t.sample == ofHello && q.looksAt[ofPassedSNI] && !q.tls && !q.reads:
+		return yes
+	case t.sample == ofTLS:
+		return truthOf(q.tls)
+	case t.sample == ofPort && !q.proxied:
+		return truthOf(slices.Contains(t.ports, q.port))
+	case t.sample == ofSource && q.source.IsValid():
+		return truthOf(longestMatch(t.networks, q.source.Addr(), q.source.Bits()))
+	}
+	text, present := t.subject(q)
+	if present != yes || text == "" {
+		return min(present, maybe)
+	}
+	for i := range t.patterns {
+		if p := &t.patterns[i]; p.port == 0 || p.port == q.port || !q.ports[p.port] {
+			result = max(result, p.matches(text))
+		}
+	}
+	return result
+}
+
+// names reports whether the test spells out the name or the path of the request.
+func (t *test) names(q *request) bool {
+	text, present := t.subject(q)
+	return present == yes && slices.ContainsFunc(t.patterns, func(p pattern) bool {
+		return p.isIn(text) && (p.more == nil || len(p.text) > 1)
+	})
+}
+
+// predicate is the condition of a rule: all terms of one group have to hold.
+type predicate struct {
+	unless bool
+	groups [][]term // none: it always holds
+	tests  []*test  // of all terms
+}
+
+// term is an acl, of whose tests one has to hold.
+type term struct {
+	not   bool
+	tests []*test
+}
+
+// readPredicate reads the words from `if` or `unless` on.
+func (p *proxy) readPredicate(s *statement, args []string) (c predicate) {
+	if len(args) == 0 {
+		return c
+	}
+	c.unless = args[0] == "unless"
+	var group []term
+	var next term
+	for args = args[1:]; len(args) > 0; args = args[1:] {
+		name := strings.TrimLeft(args[0], "!")
+		next.not = next.not != ((len(args[0])-len(name))%2 == 1)
+		switch {
+		case name == "":
+			continue
+		case name == "||", strings.EqualFold(name, "or"):
+			c.groups, group = append(c.groups, group), nil
+			continue
+		case name == "{" && slices.Contains(args, "}"):
+			end := slices.Index(args, "}")
+			next.tests, args = []*test{p.readTest(s, args[1:end])}, args[end:]
+		default:
+			next.tests = p.readList(s, name)
+		}
+		group, c.tests, next = append(group, next), append(c.tests, next.tests...), term{}
+	}
+	c.groups = append(c.groups, group)
+	return c
+}
+
+// readList returns the tests of a named acl, which the rule s uses.
+func (p *proxy) readList(s *statement, name string) []*test {
+	if p.lists[name] == nil {
+		return []*test{p.readTest(s, predefinedLists[name])}
+	}
+	if p.listTests[name] == nil {
+		for _, line := range p.lists[name] {
+			p.listTests[name] = append(p.listTests[name], p.readTest(line, line.args(2)))
+		}
+	}
+	return p.listTests[name]
+}
+
+// holds also reports whether a part of the condition that is in doubt names the request.
+func (c *predicate) holds(q *request) (result truth, named bool) {
+	if c.groups == nil {
+		return yes, false
+	}
+	for _, group := range c.groups {
+		all := yes
+		for _, term := range group {
+			one := no
+			for _, t := range term.tests {
+				one = max(one, t.holds(q))
+			}
+			all = min(all, one.negatedIf(term.not))
+		}
+		for _, term := range group {
+			named = named || all == maybe && slices.ContainsFunc(term.tests, func(t *test) bool { return t.names(q) })
+		}
+		result = max(result, all)
+	}
+	return result.negatedIf(c.unless), named
+}

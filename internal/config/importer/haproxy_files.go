@@ -1,0 +1,62 @@
+package importer
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// listFile returns the lines of a file that s names, without comments, or reports that it cannot. A
+// relative name is also tried beside the configuration.
+func (h *haproxy) listFile(s *statement, name string) (lines []string, ok bool) {
+	if _, err := os.Stat(name); err != nil && !filepath.IsAbs(name) {
+		name = filepath.Join(filepath.Dir(s.at.File), name)
+	}
+	var list *source
+	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
+		list, _ = readSource(name)
+	}
+	if list == nil {
+		h.notes.add(danger, s.at, name, "cannot be read as a text of up to 4 MiB, so its entries are missing: import on the machine that has it")
+		return nil, false
+	}
+	h.notes.add(needless, s.at, name, "its entries are copied, so later changes belong in the new file")
+	for _, line := range list.lines {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			lines = append(lines, line)
+		}
+	}
+	return lines, true
+}
+
+// certificateList returns the certificates of a crt-list.
+func (h *haproxy) certificateList(bind *statement, name string) (paths []string) {
+	lines, _ := h.listFile(bind, name)
+	for _, line := range lines {
+		fields := strings.Fields(line)
+		paths = append(paths, h.certificate(bind, fields[0]))
+		switch rest := strings.Join(fields[1:], " "); {
+		case strings.Contains(rest, "verify "):
+			h.notes.add(danger, bind.at, "crt-list", "its `verify` options are left out, so these names no longer need a client certificate: give them a port with `ssl_client_certificate`")
+		case rest != "":
+			h.notes.add(missing, bind.at, "crt-list", "its options and filters are left out: pen chooses a certificate by the names in it")
+		}
+	}
+	return paths
+}
+
+// knownExtensions are those of certificates that pen takes from a directory, and of the files that
+// haproxy skips there.
+var knownExtensions = words(".pem .crt .rsa .ecdsa .key .ocsp .issuer .sctl")
+
+// certificate returns the path of a certificate or a directory of them.
+func (h *haproxy) certificate(bind *statement, name string) string {
+	path := h.file("crt-base", name)
+	entries, _ := os.ReadDir(path) // none, unless it is a directory of this machine
+	for _, e := range entries {
+		if !e.IsDir() && e.Name()[0] != '.' && !knownExtensions[filepath.Ext(e.Name())] {
+			h.notes.add(missing, bind.at, filepath.Join(path, e.Name()), "pen skips this file of the directory: rename it to NAME.pem")
+		}
+	}
+	return path
+}

@@ -1,0 +1,249 @@
+package importer
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// frontend makes the services of a section that listens.
+type frontend struct {
+	*proxy
+	addressClasses
+	to      *setup
+	ports   map[int]bool
+	tests   []*test // of its rules and those of its backends
+	looksAt map[sample]bool
+
+	admission, routing []*rule // its rules: those that need no name and no path, and the rest
+	targets            map[targetKey]*service
+}
+
+func newFrontend(to *setup, p *proxy, listeners []listener) *frontend {
+	f := &frontend{proxy: p, to: to, ports: map[int]bool{}, looksAt: map[sample]bool{}, targets: map[targetKey]*service{}}
+	for _, l := range listeners {
+		f.ports[l.port] = true
+	}
+	seen, firstRouting := map[*test]bool{}, atMonitor
+	for _, r := range withBackends(p.rules) {
+		for _, t := range r.when.tests {
+			if !seen[t] {
+				f.tests, f.looksAt[t.sample], seen[t] = append(f.tests, t), true, true
+			}
+			if t.sample >= ofPath && r.section == p && r.stage > atConnection {
+				firstRouting = min(firstRouting, r.stage)
+			}
+		}
+	}
+	f.addressClasses = classifyAddresses(f.tests)
+	f.admission, f.routing = splitAt(p.rules, firstRouting)
+	hasTCP := slices.ContainsFunc(p.rules, func(r *rule) bool { return r.to != nil && len(r.to.servers) > 0 && !r.to.http() })
+	hasHTTP := slices.ContainsFunc(p.rules, func(r *rule) bool { return r.to != nil && r.to.http() })
+	p.reads = p.http() || hasHTTP && !hasTCP && !f.looksAt[ofSNI] && !f.looksAt[ofPassedSNI]
+	return f
+}
+
+// splitAt returns the rules before a stage, and the others.
+func splitAt(rules []*rule, s stage) (before, rest []*rule) {
+	i, _ := slices.BinarySearchFunc(rules, s, func(r *rule, s stage) int { return int(r.stage) - int(s) })
+	return rules[:i], rules[i:]
+}
+
+// serve makes a service of each address on which a section listens, and those behind its routes.
+func (h *haproxy) serve(to *setup, p *proxy) {
+	listeners := p.listeners()
+	if len(listeners) == 0 {
+		p.leaveOut(danger, "nothing is left on which pen could listen")
+		return
+	}
+	f := newFrontend(to, p, listeners)
+	plans, uses := make([][]plannedRoute, len(listeners)), map[*proxy]int{}
+	for i := range listeners {
+		plans[i] = f.planRoutes(&listeners[i])
+		for _, r := range plans[i] {
+			uses[r.back]++
+			p.servesPlain = p.servesPlain || r.back != nil && !listeners[i].tls
+		}
+	}
+	for i, routes := range plans {
+		l, rest := &listeners[i], routes[0]
+		s := &service{name: p.name, at: l.from.at, listen: l.listen, everyNode: true}
+		if len(listeners) > 1 && l.port > 0 {
+			s.name = fmt.Sprintf("%s-%d", p.name, l.port)
+		}
+		// A cookie is valid in one service, which the listeners then have to share.
+		if len(routes) > 1 || rest.back != nil && rest.back.set["cookie"] != nil && p.reads && uses[rest.back] > 1 {
+			f.withRoutes(s, l, routes)
+		} else {
+			f.withoutRoutes(s, l, rest.decision)
+		}
+		f.reportInexact(l)
+		h.requestLog(s, p)
+		if s.hasKeyword("ssl_alpn") && p.reads { // else servers would get HTTP/2
+			s.readRequests()
+		}
+		if to.serve(s, "bind "+l.listen, h.notes) && len(s.servers) > 0 {
+			p.asFrontend++
+			rest.back.asBackend++
+		}
+	}
+	for key, s := range f.targets {
+		if key.clients = ""; f.targets[key] != nil && f.targets[key] != s {
+			s.name += "-restricted"
+		}
+	}
+	p.used()
+}
+
+// admit says who may connect to a listener. Of those, only the given clients are served.
+func (f *frontend) admit(s *service, l *listener, served clients) {
+	rules := f.admission
+	if l.proxied {
+		var aboutPeers []*rule
+		aboutPeers, rules = splitAt(rules, atSession)
+		if peers := f.admitted(aboutPeers, l); peers == "" {
+			s.say(s.at, "proxy_in", "0")
+			f.h.notes.add(needless, s.at, "accept-proxy", "as with haproxy, everybody is believed; better name the balancers in front in an access list, and that list in proxy_in")
+		} else {
+			f.restrict(s, "proxy_in", peers)
+			for _, r := range aboutPeers {
+				r.report(danger, "`proxy_in` takes a PROXY header only from the addresses that this let in, but others can now connect without one: close the port to them in the firewall")
+			}
+		}
+	}
+	admitted := f.admitted(rules, l)
+	f.restrict(s, "client_acl", f.where(func(class int) bool { return admitted.permit(class) && served.permit(class) }))
+}
+
+// withoutRoutes completes a listening service whose requests all have the same outcome.
+func (f *frontend) withoutRoutes(s *service, l *listener, d decision) {
+	h := f.h
+	f.admit(s, l, d.clients)
+	if d.back != nil {
+		h.balance(s, f.proxy, d.back, l.port)
+	} else if d.by.to != nil {
+		h.notes.add(missing, l.from.at, "bind "+l.listen, "no rule leads to a server, so all clients are refused")
+	}
+	s.lines = append(s.lines, h.withTLS(*l)...)
+	s.limitQueue() // a bind may have a maxconn of its own
+	switch {
+	case d.back != nil:
+		h.headerLines(s, f.proxy, l, f.proxy, d.back)
+	case d.answer != "":
+		s.say(d.by.at, "http")
+		if s.say(d.by.at, strings.Fields(d.answer)...); d.answer != toHTTPS {
+			h.headerLines(s, f.proxy, l, f.proxy, d.by.section)
+		}
+	}
+}
+
+// withRoutes completes a listening service with routes. Even the default backend is behind one: while
+// a service with servers is full, its routes wait.
+func (f *frontend) withRoutes(s *service, l *listener, routes []plannedRoute) {
+	h := f.h
+	f.admit(s, l, "")
+	for _, word := range []string{"maxconn", "backlog"} {
+		if from := f.get(word); from != nil {
+			h.notes.add(missing, from.at, word, "services behind routes share no limit: give each its `conn_max`, and `backlog` to the one that listens")
+		}
+	}
+	if rest := routes[0]; !f.reads && rest.back == nil {
+		routes = routes[1:]
+	} else if !f.reads && !l.tls && slices.ContainsFunc(f.target(rest.decision, l).servers, func(v server) bool { return v.port%1000 != 443 }) {
+		rest.by.report(danger, "routes by SNI close a connection that does not begin with a TLS handshake: if these servers speak another protocol, give them a port of their own")
+	}
+	slices.SortStableFunc(routes, func(a, b plannedRoute) int { // as in the source, with the default last
+		return slices.Compare(a.rank(), b.rank())
+	})
+	for _, r := range routes {
+		s.routes = append(s.routes, route{r.by.at, routePattern(r.name, r.path), f.target(r.decision, l), r.strip != ""})
+		if f.reads && r.back != nil {
+			h.forwarded(s, f.proxy, r.back)
+			h.routedHeaders(f.proxy, r.back)
+		}
+	}
+	if f.reads {
+		s.readRequests()
+	}
+	s.lines = append(s.lines, h.withTLS(*l)...)
+	h.headerLines(s, f.proxy, l, f.proxy)
+}
+
+func (r *plannedRoute) rank() []int {
+	return []int{int(truthOf(r.name == anyName && r.path == anyPath)), r.by.at.Line}
+}
+
+type targetKey struct {
+	outcome
+	port int // of the listener, if the servers' ports follow from it
+}
+
+var ofListeners = words("http http_forwarded conn_max backlog")
+
+// target returns the service behind the routes with an outcome.
+func (f *frontend) target(d decision, l *listener) *service {
+	key := targetKey{outcome: d.outcome}
+	if key.strip = ""; d.back != nil && slices.ContainsFunc(d.back.servers, followsClientPort) {
+		key.port = l.port
+	}
+	if f.targets[key] != nil {
+		return f.targets[key]
+	}
+	h, s := f.h, &service{name: d.by.section.name, at: d.by.at}
+	f.targets[key], h.targets = s, append(h.targets, s)
+	switch status, responds := strings.CutPrefix(d.answer, "respond "); {
+	case d.back != nil:
+		s.name, s.at = d.back.name, d.back.at
+	case d.by.section.kind == "backend" && len(d.by.section.servers) == 0:
+	case responds:
+		s.name += "-" + status
+	case d.answer == "":
+		s.name += "-closed"
+	default:
+		s.name += "-redirect"
+	}
+	if f.restrict(s, "client_acl", d.clients); d.answer != "" {
+		s.say(d.by.at, strings.Fields(d.answer)...)
+	}
+	if d.back == nil {
+		return s
+	}
+	if d.back.asBackend++; d.back != f.proxy {
+		h.headerLines(s, f.proxy, nil, d.back)
+	}
+	if h.balance(s, f.proxy, d.back, l.port); s.hasKeyword("http") && !f.reads {
+		h.notes.add(missing, d.back.at, "option forwardfor", "only the service that listens reads requests: give it `http`")
+	}
+	s.lines = slices.DeleteFunc(s.lines, func(l line) bool { return ofListeners[l.words[0]] })
+	return s
+}
+
+// reportInexact reports the rules whose tests mean something else as routes of a listener.
+func (f *frontend) reportInexact(l *listener) {
+	for _, r := range withBackends(f.rules) {
+		if r.strip != nil && !f.reads {
+			r.report(danger, onlyListenerReads)
+		}
+		for _, t := range r.when.tests {
+			switch {
+			case t.sample == ofSNI && l.tls && f.reads:
+				r.report(danger, "with `http` routes match the Host header, in which a client can send another name than in its TLS handshake")
+			case t.sample == ofHost && (f.setsHost() || r.section.setsHost()):
+				r.report(danger, "routes match the name that the client has sent, not the one that a header rule sets")
+			case f.needsOtherPort(t):
+				r.report(danger, "routes ignore the port in the Host header, so this applies to the name with any port")
+			case t.inexact != "" && r.guards():
+				r.report(danger, t.inexact)
+			case t.inexact != "":
+				r.report(missing, t.inexact)
+			}
+		}
+	}
+}
+
+// needsOtherPort reports whether a test takes a name only with a port that the frontend does not have.
+func (f *frontend) needsOtherPort(t *test) bool {
+	return slices.ContainsFunc(t.patterns, func(p pattern) bool {
+		return p.port != 0 && !f.ports[p.port] && !slices.ContainsFunc(t.patterns, func(bare pattern) bool { return bare.port == 0 && bare.text == p.text })
+	})
+}

@@ -1,0 +1,264 @@
+package importer
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// stage is a set of rules. A request passes the stages in this order, wherever their lines stand.
+type stage uint8
+
+const (
+	atConnection stage = iota + 1 // before the PROXY header
+	atSession
+	atContent // a backend's rules begin here
+	atMonitor // from here on they need mode http
+	atBlock
+	atRequest
+	atRewrite
+	atRedirect
+	atSwitch
+)
+
+var stages = map[string]stage{
+	"connection": atConnection, "session": atSession, "content": atContent, "monitor-uri": atMonitor, "block": atBlock,
+	"http-request": atRequest, "reqrep": atRewrite, "reqirep": atRewrite, "redirect": atRedirect, "use_backend": atSwitch,
+}
+
+// rule is a line that takes part in deciding what becomes of a request.
+type rule struct {
+	*statement
+	section *proxy
+	title   string // the words up to the action
+	stage   stage
+	when    predicate
+
+	accepts bool   // it ends its stage
+	refuses bool   // it has an answer that keeps the client out
+	answer  string // the line of pen that gives it
+	strip   *strip
+	to      *proxy
+
+	applied  bool
+	reported map[string]bool
+}
+
+// report says something about the rule, once.
+func (r *rule) report(s severity, text string) {
+	if r.reported == nil {
+		r.reported = map[string]bool{}
+	}
+	if !r.reported[text] {
+		r.reported[text] = true
+		r.section.h.notes.add(s, r.at, r.title, text)
+		r.markApplied()
+	}
+}
+
+func (r *rule) markApplied() {
+	if !r.applied {
+		r.applied = true
+		r.section.h.markWithLists(r.section, r.statement)
+	}
+}
+
+// note says something about the rule if its section gets into the new file.
+func (r *rule) note(s severity, text string) {
+	r.section.note(s, r.at, r.title, text)
+	r.markApplied()
+}
+
+// guards reports whether the rule keeps clients out, by itself or by a backend without servers.
+func (r *rule) guards() bool { return r.refuses || r.to != nil && r.to.refusesAll }
+
+// addRule keeps a line for readRules, since its lists and its backend may follow it.
+func (p *proxy) addRule(s *statement) { p.ruleLines = append(p.ruleLines, s) }
+
+// readRules puts the rules of a section into the order in which they apply. The default backend is
+// the last.
+func (p *proxy) readRules() {
+	for _, s := range p.ruleLines {
+		if r := p.readRule(s); r != nil {
+			p.rules = append(p.rules, r)
+			p.refusesAll = p.refusesAll || r.refuses && len(p.servers) == 0
+		}
+	}
+	slices.SortStableFunc(p.rules, func(a, b *rule) int { return cmp.Compare(a.stage, b.stage) })
+	last := &rule{statement: &statement{at: p.at}, section: p, title: p.kind + " " + p.name, stage: atSwitch, to: p}
+	if s := p.set["default_backend"]; s != nil && p.kind != "backend" {
+		if last.statement, last.title = s, s.arg(0); !last.readBackend(s.arg(1)) {
+			last.to = p
+		}
+	}
+	p.rules = append(p.rules, last)
+}
+
+var refuses = words("reject deny silent-drop tarpit block auth")
+
+// readRule returns nil for a rule that has no place in the new file.
+func (p *proxy) readRule(s *statement) *rule {
+	first := map[string]int{"http-request": 1, "tcp-request": 2}[s.arg(0)]
+	r := &rule{statement: s, section: p, title: s.subject(first + 1), stage: cmp.Or(stages[s.arg(0)], stages[s.arg(1)])}
+	if r.stage >= atMonitor && r.stage < atSwitch && !p.http() {
+		r.note(needless, "haproxy ignores this without `mode http`")
+		return nil
+	}
+	action, args := s.arg(first), s.args(first+1)
+	var condition []string
+	if i := slices.IndexFunc(args, func(w string) bool { return w == "if" || w == "unless" }); i >= 0 {
+		args, condition = args[:i], args[i:]
+	}
+	ok := false
+	switch {
+	case action == "accept", action == "allow":
+		r.accepts, ok = true, true
+	case action == "use_backend":
+		ok = r.readBackend(s.arg(1))
+	case action == "monitor-uri":
+		r.answer, condition, ok = "respond 200", []string{"if", "{", "path", s.arg(1), "}"}, true
+	case refuses[action], action == "return":
+		ok = r.readResponse(action, args)
+	case action == "redirect":
+		ok = r.readRedirect(args)
+	case r.stage == atRewrite, action == "set-path", strings.HasPrefix(action, "replace-path"):
+		ok = r.readStrip(action, args)
+	case strings.HasPrefix(action, "set-var("):
+		p.setVariable(strings.TrimPrefix(action, "set-"), s.text(first+1))
+		r.note(needless, "what uses the variable is translated or reported where it stands")
+	case strings.HasPrefix(action, "track-sc"), strings.HasPrefix(action, "sc-"):
+		r.note(danger, noRates)
+	case action == "capture", action == "set-log-level":
+		r.note(needless, noLog)
+	case action == "cache-use":
+		r.note(missing, "pen has no cache, so the servers get all requests")
+	case action == "expect-proxy":
+		r.note(danger, "name the balancers in front of pen in an access list, and that list in proxy_in")
+	default:
+		r.note(danger, noChange)
+	}
+	if !ok {
+		return nil
+	}
+	r.when = p.readPredicate(s, condition)
+	return r
+}
+
+// setVariable lets a variable stand for a fetch, if nothing else sets it or changes what it holds.
+func (p *proxy) setVariable(variable, fetch string) {
+	changes := 0
+	for _, s := range p.ruleLines {
+		if strings.HasSuffix(s.arg(1), variable) || strings.HasSuffix(s.arg(2), variable) && s.arg(0) == "tcp-request" || fetch == "path" && strings.Contains(s.arg(1), "-path") {
+			changes++
+		}
+	}
+	if changes == 1 {
+		p.variables[variable] = fetch
+	}
+}
+
+func (r *rule) readBackend(name string) bool {
+	switch r.to = r.section.h.byName[name]; {
+	case strings.Contains(name, "%["):
+		r.note(danger, "the name of the backend is computed, so the rule is left out: write a `route` for each name")
+	case r.to == nil:
+		r.note(danger, "the file has no such backend, so the rule is left out")
+	}
+	return r.to != nil
+}
+
+// outcome is what becomes of a request. Without servers and without an answer nobody serves it.
+type outcome struct {
+	back    *proxy // its servers get the request
+	answer  string
+	strip   string  // the prefix that the path loses
+	clients clients // the others are refused
+}
+
+// decision is an outcome, and the rule that has led to it.
+type decision struct {
+	outcome
+	by *rule
+}
+
+func (d decision) isRefusal() bool { return d.by.refuses || d.back == nil && d.answer == "" }
+
+const untestable = "pen can test only names, paths and client addresses, and not all of this condition: "
+
+// decide does what haproxy does with a request. by is nil if no rule ends its way.
+func decide(rules []*rule, q request) (d decision) {
+	var accepted stage
+	var exception *rule // it might have accepted the request
+	diverted := false   // another backend might have got it
+	for ; len(rules) > 0; rules = rules[1:] {
+		r := rules[0]
+		if r.stage == accepted {
+			continue
+		}
+		switch holds := r.holds(&q); {
+		case holds == no:
+			continue
+		case holds == maybe && r.accepts:
+			exception = r
+			continue
+		case holds == maybe:
+			diverted = diverted || r.to != nil
+			continue
+		}
+		if r.markApplied(); exception != nil && exception.stage == r.stage && !r.accepts {
+			exception.report(danger, untestable+"the rules below now also apply to those whom this one let pass")
+		}
+		switch {
+		case r.accepts:
+			accepted = r.stage
+		case r.strip != nil:
+			d.strip += r.cut(&q)
+		case r.answer == toHTTPS && q.tls:
+			r.report(danger, "`redirect https` applies to clients without TLS, so the others are served now")
+		case r.answer != "":
+			return decision{outcome{answer: r.answerFor(diverted)}, r}
+		default:
+			d.by, accepted, exception = r, 0, nil
+			if r.to.used(); len(r.to.servers) > 0 && r.to.set["disabled"] == nil {
+				d.back = r.to
+			}
+			rules = append([]*rule{r}, r.backendRules()...)
+		}
+	}
+	return d
+}
+
+// backendRules are those that a request passes after this rule has chosen its backend.
+func (r *rule) backendRules() []*rule {
+	if r.to == nil || r.to == r.section {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(r.to.rules), func(b *rule) bool { return b.stage < atContent || b.stage == atMonitor || b.stage == atSwitch })
+}
+
+// holds reports the rule if its condition is in doubt. A refusal then holds for what it names.
+func (r *rule) holds(q *request) truth {
+	holds, named := r.when.holds(q)
+	switch {
+	case holds != maybe, r.accepts:
+	case r.guards() && named:
+		r.report(danger, untestable+"all requests for the names and paths in it are refused now; once the servers check the rest, remove the rule and import again")
+		return yes
+	case r.answer == toHTTPS && !q.tls && slices.ContainsFunc(r.when.tests, func(t *test) bool { return t.sample == ofTLS }):
+		r.report(danger, untestable+"in doubt, clients without TLS are redirected")
+		return yes
+	case r.arg(1) == "auth":
+		r.report(danger, noAuth)
+	case r.guards() && r.countsClients():
+		r.report(danger, noRates)
+	case r.guards():
+		r.report(danger, untestable+"requests that it refused get through now, so let the servers refuse them")
+	default:
+		r.report(danger, untestable+"in doubt the rule is skipped, so add a `route` for the names and paths that it means")
+	}
+	return holds
+}
+
+func (r *rule) countsClients() bool {
+	return slices.ContainsFunc(r.words, func(w word) bool { return strings.Contains(w.text, "_rate") || strings.Contains(w.text, "conn_cur") })
+}

@@ -1,0 +1,83 @@
+package importer
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const twoBackends = "defaults; mode http; backend a; server s 10.0.0.1:80; backend b; server s 10.0.0.2:80; frontend f; bind :80; default_backend a; "
+
+func TestRefusalsFailClosed(t *testing.T) {
+	const closed = "are refused now"
+	for _, c := range []translation{
+		{"path and address", "http-request deny if { path_beg /admin/ } !{ src 10.0.0.0/8 }", []string{"acl a permit 10.0.0.0/8\n", "route */admin/* a-restricted\n", "route * a\n", "service a-restricted\nclient_acl a\n", "!warning"}},
+		{"path and header", "http-request deny if { path_beg /admin/ } !{ hdr(key) 1 }", []string{"route */admin/* f-403\n# DANGER", "route * a\n", closed}},
+		{"password for a name", "http-request auth if { hdr(host) a.org } !{ http_auth(u) }", []string{"route a.org f-403\n", closed}},
+		{"regular expression", `http-request deny if { path_reg ^/admin/[0-9]+ }`, []string{"route */admin/* f-403\n", "route * a\n", closed}},
+		{"part of a path", "http-request deny if { path_sub /.git }", []string{"route */.git* f-403\n", "get through now"}},
+		{"in a backend", "use_backend c if { hdr(host) c.org }; backend c; server s 10.0.0.3:80; http-request deny if METH_POST { path /x }", []string{"route c.org=/x c-403\n", closed}},
+		{"by a backend", "use_backend c if METH_POST { path /x }; backend c; http-request deny", []string{"route *=/x c\n", closed}},
+		{"backends by address", "frontend g; bind :81; use_backend a if { src 10.0.0.0/8 }; use_backend b if { src 192.0.2.1 }", []string{"permit 10.0.0.0/8", "!permit 192.0.2.1", "danger: use_backend"}},
+		{"nothing named", "http-request deny if METH_TRACE", []string{"!\nrespond", "danger: http-request deny", "get through now"}},
+		{"exception in doubt", "http-request allow if { hdr(key) 1 }; http-request deny if { path /x }", []string{"route *=/x f-403\n", "danger: http-request allow"}},
+		{"mode tcp", "mode tcp; http-request deny", []string{"!\nrespond", "!client_acl", "note: http-request deny"}},
+		{
+			"before and after the PROXY header", "frontend g; bind :81 accept-proxy; default_backend b; tcp-request connection reject unless { src 10.5.0.0/24 }; tcp-request session reject if { src 192.0.2.1 }",
+			[]string{"acl g permit 10.5.0.0/24\nacl g-2 deny 192.0.2.1\n", "proxy_in g\nclient_acl g-2\n", "danger: tcp-request connection reject"},
+		},
+	} {
+		c.run(t, "haproxy.cfg", twoBackends+"use_backend b if { path /b }; ", "")
+	}
+}
+
+func TestFormsOfConditions(t *testing.T) {
+	routed := []string{"route a.org b\nroute * a\n", "\nhttp\n", "!warning"}
+	var redirects strings.Builder
+	for i := range 300 {
+		fmt.Fprintf(&redirects, "redirect location /new%d if { path /old%[1]d }; ", i)
+	}
+	for _, c := range []translation{
+		{"name with a port", "use_backend b if { hdr(host) -i a.org a.org:443 }", routed},
+		{"only with another port", "use_backend b if { hdr(host) a.org:81 }", []string{"danger: use_backend: routes ignore the port"}},
+		{"mode tcp before mode http", "mode tcp; use_backend b if { hdr(host) a.org }", routed},
+		{"regular expression", "use_backend b if { hdr_reg(host) -i ^a[.]org$ }", routed},
+		{"variable", `acl n var(txn.h) -m str -i a.org; acl crt var(txn.h) -m reg -i ^([^\.]*)\.org(:([0-9]){1,5})?$; http-request set-var(txn.h) hdr(host); use_backend b if n crt`, routed},
+		{"variable set twice", "http-request set-var(txn.h) hdr(host); http-request set-var(txn.h) path if METH_GET; use_backend b if { var(txn.h) -m str a.org }", []string{"!\nroute", "danger: use_backend"}},
+		{"domain", "use_backend b if { hdr_dom(host) a.org }; use_backend a if { hdr(host) ba.org a.org.uk }", []string{"route *.a.org b\nroute a.org b\nroute a.org.uk b\nroute * a\n", "warning: use_backend", "!danger"}},
+		{"any case", "use_backend b if { path_beg -i /Api }", []string{"route */Api* b\nroute */api* b\n", "warning: use_backend"}},
+		{"suffixes", `use_backend b if { path_reg \.(css|js)$ }`, []string{"route */*.css b\n", "route */*.js b\n", "!warning"}},
+		{"named TLS test", "acl https ssl_fc; http-request redirect scheme https code 301 if !https", []string{"redirect https\n", "!danger"}},
+		{"old Host rule", `reqirep ^Host: Host:\ a.org`, []string{"header request set Host a.org\n", "!danger"}},
+		{"SNI without TLS", "use_backend b if { ssl_fc_sni a.org }", []string{"!\nroute", "!danger"}},
+		{"SNI with HTTP", "bind :443 ssl crt a.pem; use_backend b if { ssl_fc_sni a.org }", []string{"route a.org b\n", "danger: use_backend: with `http`"}},
+		{"default without TLS", "mode tcp; use_backend b if { req.ssl_sni a.org }", []string{"danger: default_backend: routes by SNI"}},
+		{"no default", "frontend g; bind :81; use_backend b if { path /b }", []string{"route * g-503\n", "!warning"}},
+		{"loop", "use_backend b if { hdr_beg(host) w }; default_backend c; backend c; redirect location https://w.org/ code 301", []string{"redirect to https://w.org/ 302\n", "may loop"}},
+		{"too many services", redirects.String() + "http-request deny if { path /x }", []string{"route * a\n", "route *=/x f-403\n", "256 services"}},
+		{"retry", "listen l; bind :81; server s 10.0.0.3:80; retry-on 503", []string{"danger: retry-on"}},
+		{"statistics at a port in use", "listen s; bind 127.0.0.9:80; stats uri /", []string{"!\nweb", `warning: "web 80" is left out`}},
+	} {
+		c.run(t, "haproxy.cfg", twoBackends, "")
+	}
+}
+
+func TestListsAndCertificatesInFiles(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{"friends": "# office\n10.0.0.0/8\r\n\n ::1\n", "certs": "a.pem\nb.pem\n", "strict": "a.pem [verify required] a.org\n"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, c := range []translation{
+		{"addresses", "; tcp-request connection reject unless { src -f friends }", []string{"acl l permit ::1\nacl l permit 10.0.0.0/8\n", "!warning"}},
+		{"missing addresses", "; tcp-request connection reject unless { src -f gone }", []string{"acl l permit 0.0.0.0\n", "danger: "}},
+		{"certificates", "ssl crt certs.d/ crt-list certs crt c.pem", []string{"ssl_certificate certs.d/ a.pem b.pem c.pem\n", "!warning"}},
+		{"client certificates for one name", "ssl crt-list strict", []string{"danger: crt-list"}},
+		{"certificate without ssl", "crt a.pem", []string{"!ssl_certificate"}},
+	} {
+		c.run(t, filepath.Join(dir, "haproxy.cfg"), "listen l; server s 10.0.0.1:80; bind :443 ", "")
+	}
+}
