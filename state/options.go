@@ -121,6 +121,7 @@ const (
 	OptCookieAttributes Option = 88
 	OptDiscoverKeep     Option = 89 // seconds
 	OptHealthDatabase   Option = 90
+	OptServeStandby     Option = 91
 	OptMaintenance      Option = 92
 )
 
@@ -282,6 +283,7 @@ var options = [...]option{
 	OptMaintenance:      row(5, streams, parsedOption("maintenance", ParseMaintenance, func(t optionTarget) *Maintenance { return &t.HTTP.Maintenance })),
 	OptDiscoverKeep:     row(5, anyEngine, rangeOption("discover_keep", func(t optionTarget) *int { return &t.DiscoverKeep }, 0, math.MaxInt32)),
 	OptHealthDatabase:   row(5, anyEngine, textOption("health_database", func(t optionTarget) *string { return &t.Health.Database })),
+	OptServeStandby:     row(5, proxied, boolOption("serve_standby", func(t optionTarget) *bool { return &t.ServeStandby })),
 }
 
 // Options returns all options, in the order of their numbers.

@@ -193,6 +193,15 @@ func (v *View) RoutedTo() map[string]bool {
 	return all
 }
 
+// Reachable returns the services whose servers a client of s may get: s, and the targets of its routes.
+func (v *View) Reachable(s *Service) []*Service {
+	names := map[string]bool{s.Name: true}
+	for _, r := range s.Routes {
+		names[r.To] = true
+	}
+	return slices.DeleteFunc(slices.Clone(v.Services), func(to *Service) bool { return !names[to.Name] })
+}
+
 // Serverless reports whether a service has no servers and needs none: it sends its clients on, or
 // answers them itself.
 func (s *Service) Serverless() bool {

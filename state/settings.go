@@ -114,6 +114,7 @@ type Settings struct {
 	ALPN         string // comma-separated, by preference; empty: HTTP's, if that is parsed; from level 3 on
 	ServerTLS    ServerTLS
 	Survive      bool // long connections and flows outlive the holder; from level 4 on
+	ServeStandby bool // every node serves the addresses that are not virtual; from level 5 on
 
 	WeightedRoundRobin WeightedRoundRobin // from level 5 on
 }

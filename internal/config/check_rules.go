@@ -178,6 +178,7 @@ func (c *checks) services() {
 		c.routes(s)
 		c.transparent(s)
 		c.survive(s)
+		c.serveStandby(s)
 		c.reachability(s)
 		c.sameMachines(s)
 		c.follow(s)

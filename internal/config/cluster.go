@@ -141,6 +141,7 @@ var clusterKeywords = []Keyword{
 		},
 		check: checkAbsPath,
 	}),
+	runAsKeyword("notify_run_as", "the program of notify", func(l *Local) *string { return &l.NotifyRunAs }),
 }
 
 // maxGateways is how many addresses `gateway` takes. When one falls silent all are asked at once,

@@ -107,6 +107,7 @@ var trafficKeywords = []Keyword{
 	onOff(state.OptKeepalive, "let the kernel probe idle connections to servers (SO_KEEPALIVE)"),
 	onOff(state.OptTransparent, "connect to servers from the client's address"),
 	surviveKeyword,
+	serveStandbyKeyword,
 	{
 		Name: "source", Kind: KindReplicated, Negatable: true, PerService: true,
 		Args:  []Arg{{Name: "ADDRESS", Type: TypeHost}},

@@ -75,6 +75,8 @@ type Membership struct {
 	QuorumLoss string        // hold, fallback; empty: see Fallback
 	Gateway    string        // auto, none, or addresses separated by blanks; empty: auto
 	Notify     string        // program to run when this node's role changes
+
+	NotifyRunAs string // the user who runs it; empty: that of this process
 }
 
 // Clustered reports whether the node belongs to a cluster.

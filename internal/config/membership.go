@@ -34,6 +34,7 @@ func (m Membership) Differs(other Membership) []string {
 		{"quorum_loss", m.QuorumLoss == other.QuorumLoss || m.Fallback() == other.Fallback()},
 		{"gateway", cmp.Or(m.Gateway, "auto") == cmp.Or(other.Gateway, "auto")},
 		{"notify", m.Notify == other.Notify},
+		{"notify_run_as", m.NotifyRunAs == other.NotifyRunAs},
 	} {
 		if !d.same {
 			words = append(words, d.word)

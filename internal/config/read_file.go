@@ -15,8 +15,11 @@ import (
 // ParseFile parses a configuration file and its includes strictly. All must be regular files, so
 // that reading never blocks. The error is of type Errors and lists every mistake; the valid
 // statements are returned with it, for further checks.
-func ParseFile(path string) ([]Statement, error) {
-	f := fileParser{parser: newParser(InFile)}
+func ParseFile(path string) ([]Statement, error) { return ParsePermitted(path, nil) }
+
+// ParsePermitted is ParseFile, but opens no file for which permit returns an error.
+func ParsePermitted(path string, permit func(path string) error) ([]Statement, error) {
+	f := fileParser{parser: newParser(InFile), permit: permit}
 	f.open(path, Pos{File: path})
 	return f.statements, f.errs.orNil()
 }
@@ -59,12 +62,19 @@ type fileParser struct {
 	stopped   bool     // a limit was reached: stop reading
 	stream    bool     // the outermost is a pipe or a terminal
 	defaults  serviceDefaults
+	permit    func(path string) error // nil: every file may be opened
 
 	continued []string // the lines so far of a statement that is not complete
 }
 
 // open parses a regular file. Errors in opening it are reported at from.
 func (f *fileParser) open(path string, from Pos) {
+	if f.permit != nil {
+		if err := f.permit(path); err != nil {
+			f.addError(readError(err, from))
+			return
+		}
+	}
 	file, mode, err := openFile(path)
 	if err == nil {
 		defer file.Close()

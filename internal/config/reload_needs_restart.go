@@ -39,7 +39,7 @@ func WhyRestart(words []string) (notes []string) {
 			why = "whoever has started pen goes by it"
 		case "data_dir":
 			why = "the state is in use where it is"
-		case "allow_exit", "notify", "notify_servers":
+		case "allow_exit", "notify", "notify_run_as", "notify_servers":
 			why = "only who starts pen decides what may end it, and whom it tells"
 		case "cluster", "cluster_key", "self":
 			why = "the other nodes know this one by it"

@@ -90,7 +90,4 @@ func CheckSurviveSources(s *state.Service, l *Local, towards func(virtual []neti
 const SurviveSourceAdvice = "add a vip in the subnet through which the nodes reach the servers; for a server on a node there is none, and its connections only drain"
 
 // SurviveDropInAdvice returns the commands that give the systemd unit the capabilities for `survive`.
-func SurviveDropInAdvice(l *Local) string {
-	return fmt.Sprintf("mkdir -p %s && ln -s /usr/share/pen/survive.conf %[1]s && systemctl daemon-reload && systemctl restart %s",
-		"/etc/systemd/system/"+l.Instance.Unit()+".service.d/", l.Instance.Unit())
-}
+func SurviveDropInAdvice(l *Local) string { return DropInAdvice(l, "survive.conf") }

@@ -23,6 +23,8 @@ type Tracking struct {
 	ExpectOne         bool // `track_expect one`
 
 	Host, User, PasswordFile string
+
+	RunAs string // the user who runs the programs; empty: that of this process
 }
 
 // Track is one `track` line: an interface if Link is set, or else a check.
@@ -32,6 +34,14 @@ type Track struct {
 	Check   string   // for health.ParseText
 	Address string   // HOST:PORT or the path of a Unix socket; empty for a program
 	Args    []string // of a program
+}
+
+// Program returns the file that t runs, or "".
+func (t Track) Program() string {
+	if c, err := health.ParseText(t.Check); err == nil {
+		return c.Program()
+	}
+	return ""
 }
 
 // MaxTracks is the most `track` lines. That many programs can run at once.
@@ -120,6 +130,7 @@ var trackKeywords = []Keyword{
 	withDetails(trackSetting("track_password_file", Arg{Name: "FILE", Type: TypePath}, "file with the password that tracked mysql, postgres and redis checks log in with",
 		func(s *Statement, t *Tracking) { t.PasswordFile = s.file() }, func(t *Tracking) string { return t.PasswordFile }),
 		"a relative path starts in the directory of the configuration file"),
+	reloaded(runAsKeyword("track_run_as", "the programs of track exec", func(l *Local) *string { return &l.Tracking.RunAs })),
 }
 
 // trackSetting builds a keyword with one value for all `track` lines.
@@ -273,6 +284,7 @@ func (c *checks) tracks() {
 		if err != nil {
 			continue // an interface
 		}
+		c.trackOfOwnPort(at, track, check)
 		if logsIn = logsIn || check.LogsIn(); check.ChecksRole() && t.Serve {
 			c.warnf(at, "with track_all_down serve, clients reach a standby while there is no primary")
 		}

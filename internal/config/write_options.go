@@ -21,7 +21,7 @@ var extensionOptions = []state.Option{
 	state.OptHealth, state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort,
 	state.OptHealthHost, state.OptHealthUser, state.OptHealthDatabase, state.OptHealthPasswordFile, state.OptHealthAllDown,
 	state.OptClientConnMax, state.OptClientRate, state.OptClientPrefix, state.OptClientExempt,
-	state.OptQueue, state.OptQueueTimeout, state.OptOnDown,
+	state.OptQueue, state.OptQueueTimeout, state.OptOnDown, state.OptServeStandby,
 }
 
 // unsetSettings has, for each keyword with a `no` form and a value, what that form sets.

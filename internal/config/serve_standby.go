@@ -1,0 +1,66 @@
+package config
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"pen/internal/health"
+	"pen/state"
+)
+
+var serveStandbyKeyword = withDetails(
+	notOriginal(onOff(state.OptServeStandby, "standbys serve too, on the listener's addresses that are not virtual")),
+	"it is for listen *:PORT, a local address or a Unix socket, and covers the service's routes; a witness serves nobody",
+	"these clients need no quorum, and keep their connections when the virtual addresses move, but not when their node restarts",
+	"each node checks the servers and applies the limits by itself; all nodes share the known clients",
+	"without it, a standby resets TCP clients from its own machine, and does not answer others")
+
+// serveStandby finds what keeps a standby from serving a service.
+func (c *checks) serveStandby(s *state.Service) {
+	at, virtual := position{s.Name, "serve_standby", 0}, c.Local.Virtual()
+	switch {
+	case !s.ServeStandby || c.broken:
+	case !c.Local.HasHolder():
+		c.warnf(at, "serve_standby has no effect without a vip: no node stands by")
+	case s.Listen.Text == "":
+		c.warnf(at, "serve_standby has no effect without listen: set it in the service that routes to this one")
+	case onlyVirtual(s.Listen, virtual):
+		c.warnf(at, "serve_standby has no effect with listen %s, which is only on virtual addresses: use listen *:%d", s.Listen.Text, s.Listen.Addr.Port())
+	default:
+		for _, to := range c.View.Reachable(s) {
+			if slices.Contains(virtual, to.Source) || to.Transparent && !to.Source.IsValid() {
+				c.errorf(at, "serve_standby: service %s has transparent or a virtual source, so its servers would reply to the holder: remove one of the two", to.Name)
+			}
+		}
+	}
+}
+
+func onlyVirtual(l state.Listen, virtual []netip.Addr) bool {
+	return l.Bare() && len(virtual) > 0 || slices.Contains(virtual, l.Addr.Addr())
+}
+
+// trackOfOwnPort warns of a tracked check that only the holder could pass, so that no node would
+// become the holder.
+func (c *checks) trackOfOwnPort(at position, t Track, check *health.Check) {
+	udp := check.Network(!strings.HasPrefix(t.Address, "/")) == "udp"
+	for _, s := range c.View.Services {
+		if c.Local.HasHolder() && !s.ServeStandby && udp == (s.Protocol == state.UDP) && c.listensAt(s.Listen, t.Address) {
+			c.warnf(at, "track %s asks pen's own service %s, which a node serves only after it has passed: add serve_standby there, or remove this line", t.Text, s.Name)
+		}
+	}
+}
+
+// listensAt reports whether a node that connects to address reaches its own listener l.
+func (c *checks) listensAt(l state.Listen, address string) bool {
+	if l.Path() != "" {
+		return l.Path() == address
+	}
+	to, err := netip.ParseAddrPort(strings.Replace(address, "localhost:", "127.0.0.1:", 1))
+	if err != nil || to.Port() != l.Addr.Port() || onlyVirtual(l, c.Local.Virtual()) {
+		return false
+	}
+	bound := l.Addr.Addr()
+	own := to.Addr().IsLoopback() || slices.ContainsFunc(c.Local.Peers, func(p Peer) bool { return p.Addr.Addr() == to.Addr() })
+	return bound == to.Addr() || own && bound.IsUnspecified() && (bound.Is6() || to.Addr().Is4())
+}
