@@ -77,9 +77,10 @@ func (p *Proxy) Configure(view *state.View) error {
 	p.frontends.Store(&after)
 	p.countForeign()
 	p.setTicketKeys(view)
-	routedTo := view.RoutedTo()
+	routedTo, onStandby := view.RoutedTo(), p.servedOnStandby(view)
 	for _, f := range after {
 		f.routedTo.Store(routedTo[f.name] && !p.closed)
+		f.backend.SetServedOnStandby(onStandby[f.name])
 		p.startBackground(f)
 		open := slices.Clone(f.listeners)
 		f.openListeners.Store(&open)

@@ -80,7 +80,8 @@ func (p *Proxy) ListeningPorts() (all []inet.Flow) {
 	return all
 }
 
-// ConnsLeft returns how many clients this process serves: connections and UDP flows.
+// ConnsLeft returns how many clients this process serves: connections and UDP flows, except those
+// that a standby would serve too.
 func (p *Proxy) ConnsLeft() (n int) {
 	for _, c := range p.engine.census() {
 		if !c.stream {

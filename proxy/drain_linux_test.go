@@ -78,7 +78,7 @@ func TestDrainingServesOnlyThoseWhoCameBefore(t *testing.T) {
 		s.SetMode(Standby)
 		cut(t, "the client", local)
 		s.SetMode(Draining)
-		unanswered(t, at)
+		turnedAway(t, at)
 		s.spotless()
 	}
 }

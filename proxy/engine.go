@@ -40,7 +40,8 @@ type engine struct {
 	beginDrain context.CancelFunc
 	movedAway  atomic.Bool // the mode is Draining
 
-	standby   atomic.Bool // no clients are accepted
+	standby   atomic.Bool // no clients are accepted, but see servesInAnyMode
+	stopped   atomic.Bool // none at all, for good
 	standbyMu sync.Mutex  // held while standby changes
 
 	paused  atomic.Bool   // new clients wait in the backlog, see Pause
@@ -156,11 +157,12 @@ func (e *engine) run(ctx context.Context) error {
 func (e *engine) stopAccepting() {
 	e.standbyMu.Lock()
 	defer e.standbyMu.Unlock()
+	e.stopped.Store(true)
 	e.standby.Store(true)
 	for _, ln := range *e.listeners.Load() {
 		ln.mu.Lock()
 		ln.unregister(e)
-		_ = ln.dropInKernel(sock.DropAll) // on failure new clients are reset shortly
+		_ = ln.dropInKernel(dropAll) // on failure new clients are reset shortly
 		ln.mu.Unlock()
 	}
 }

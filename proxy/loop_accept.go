@@ -36,7 +36,7 @@ func (l *loop) accept(ln *listener) {
 	if f == nil || ln.retired.Load() {
 		return
 	}
-	if l.engine.standby.Load() || ln.path != "" && l.engine.movedAway.Load() {
+	if (l.engine.standby.Load() || ln.path != "" && l.engine.movedAway.Load()) && !l.engine.servesInAnyMode(ln) {
 		l.resetNewClient(ln)
 		return
 	}
@@ -79,7 +79,7 @@ func (l *loop) accept(ln *listener) {
 // acceptRemaining accepts from the backlog of a listener that is about to be closed, as far as the
 // limits allow. It reports whether clients are still waiting.
 func (l *loop) acceptRemaining(ln *listener, f *frontend) bool {
-	if l.engine.standby.Load() {
+	if l.engine.standby.Load() && !l.engine.servesInAnyMode(ln) {
 		ln.resetBacklog(maxBacklog)
 		return false
 	}
@@ -198,11 +198,13 @@ type acceptedClient struct {
 	counts   *clientCounts
 	proxied  bool // it must send a PROXY header
 	onPath   bool // it came by a Unix socket
+	stays    bool // see conn.stays
 }
 
 // startConn applies the per-client limits to an admitted client, and has a loop serve it.
 func (l *loop) startConn(ln *listener, f *frontend, fd sock.FD, from netip.AddrPort) {
 	client := acceptedClient{frontend: f, fd: fd, from: from, proxied: f.expectsProxyHeader(from.Addr()), onPath: ln.path != ""}
+	client.stays = l.engine.connStays(ln, fd)
 	if !client.proxied {
 		var over Cause
 		if client.counts, over = f.admitClient(from.Addr(), l.now); over != causeUnset {
@@ -217,9 +219,15 @@ func (l *loop) startConn(ln *listener, f *frontend, fd sock.FD, from netip.AddrP
 	}
 }
 
-// serveAccepted starts to connect a client.
+// serveAccepted starts to connect a client, or resets it if this node may not serve it.
 func (l *loop) serveAccepted(client acceptedClient) {
 	c := l.openAccepted(client)
+	if l.stop || l.engine.isStandby() && !client.stays {
+		c.frontend.resetByStandby.Add(1)
+		l.setCause(c, NodeStandsBy)
+		l.abort(c)
+		return
+	}
 	gen := c.half[clientSide].gen
 	if client.proxied {
 		l.awaitProxyHeader(c)
@@ -234,6 +242,9 @@ func (l *loop) openAccepted(client acceptedClient) *conn {
 	c := l.newConn(client.frontend, client.fd, client.from.Addr(), number, client.counts)
 	if client.onPath {
 		c.half[clientSide].flags |= readUntilEAGAIN
+	}
+	if client.stays {
+		c.half[clientSide].flags |= inAnyMode
 	}
 	l.openAccessInfo(c, client.from.Port())
 	return c

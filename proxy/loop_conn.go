@@ -94,6 +94,7 @@ const (
 	unsentLimited                     // server: see limitUnsent
 	hadBuffers                        // client: at the last measureBuffers
 	countsBytes                       // client: a candidate that checkBytes may bring forward
+	inAnyMode                         // client: see conn.stays
 )
 
 // The top two flag bits of the client's half hold the mark of the clientCounts table that counts

@@ -23,7 +23,8 @@ func (e *engine) enterDraining() bool {
 	return true
 }
 
-// census returns what each connection with a client counts towards.
+// census returns what each connection with a client counts towards. Those that stay are no part
+// of a drain.
 func (e *engine) census() []connUse { return slices.Concat(awaitLoops(e, (*loop).census)...) }
 
 func (l *loop) census() []connUse {
@@ -32,7 +33,7 @@ func (l *loop) census() []connUse {
 		if c.phase == phasePromoted || l.isPublished(c) {
 			return // the next holder counts it
 		}
-		if c.half[clientSide].is(isIdler) {
+		if c.half[clientSide].is(isIdler | inAnyMode) {
 			return
 		}
 		use := connUse{frontend: c.frontend, server: c.server, stream: c.half[clientSide].is(isStream)}
@@ -57,6 +58,9 @@ func (e *engine) askToReconnect() {
 // is idle between two requests. A new client gets to send its first request: some take a
 // connection that ends before for a failure.
 func (l *loop) askToReconnect(c *conn) {
+	if c.stays() {
+		return
+	}
 	d, idle := &c.half[clientSide], l.tick >= c.lastActive+ticks(reconnectIdle)
 	if c.phase == phaseMultiplexed {
 		if s := l.sessions[c.index]; idle || s.protocol.Begun() {

@@ -196,7 +196,7 @@ func (l *loop) serveStreams(s *loopSession) (served bool) {
 // closeSession is the part of close that ends an HTTP/2 client's streams and idle connections.
 func (l *loop) closeSession(c *conn) {
 	s, why := l.sessions[c.index], ClientReset
-	if l.engine.isStandby() {
+	if l.engine.isStandby() && !c.stays() {
 		why = NodeStandsBy
 	}
 	for len(s.streams) > 0 {

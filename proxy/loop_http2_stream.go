@@ -23,7 +23,7 @@ type loopStream struct {
 func (l *loop) openStream(s *loopSession, ready *http2.Stream) {
 	l.engine.conns.Add(1)
 	c := l.newConn(s.entry, -1, s.conn.client, s.number, nil)
-	c.half[clientSide].flags |= isStream | readable | readUntilEAGAIN | noSplice
+	c.half[clientSide].flags |= isStream | readable | readUntilEAGAIN | noSplice | s.conn.half[clientSide].flags&inAnyMode
 	stream := &loopStream{clientStream: s.newStream(ready, l.now), conn: c, at: len(s.streams)}
 	ready.Owner, s.streams = stream, append(s.streams, stream)
 	h := l.openHTTP(c, s.from, s.forwarded, s.addrs)

@@ -26,7 +26,7 @@ type listener struct {
 	udpSockets  []sock.FD     // UDP: one socket per loop; fd is the first
 	floodStates []floodState  // UDP: one per loop
 	anyAddr     bool          // UDP: bound to the wildcard address
-	filtered    atomic.Uint32 // how often the drop filter has been removed
+	filtered    atomic.Uint32 // how often the drop filter has changed
 
 	frontend  atomic.Pointer[frontend] // nil: accepts nobody
 	suspended atomic.Bool              // temporarily in no epoll set, see accept
@@ -101,7 +101,7 @@ func (ln *listener) bind(e *engine, overlapping []sock.FD) error {
 	if err != 0 {
 		return err
 	}
-	if ln.canFilter() && how.Filter != sock.DropNone {
+	if ln.canFilter() && !how.Filter.Is(sock.DropNone) {
 		ln.dropping = filterUnchecked
 	}
 	return nil
@@ -109,7 +109,7 @@ func (ln *listener) bind(e *engine, overlapping []sock.FD) error {
 
 // filterUnchecked stands for the filter that a new listener has asked for, so that applyStandby sets
 // the right one in any case, and logs a failure.
-const filterUnchecked = ^sock.Filter(0)
+var filterUnchecked = sock.Filter{Drop: ^sock.Drop(0)}
 
 // sockets returns the descriptors of the listener.
 func (ln *listener) sockets() []sock.FD {
@@ -165,8 +165,7 @@ func (e *engine) attachListener(ln *listener, f *frontend) {
 	}
 	ln.mu.Unlock()
 	ln.frontend.Store(f)
-	ln.resume(e) // the limits may have been raised
-	ln.register(e)
+	ln.applyStandby(e)
 }
 
 // register puts ln into the epoll set of every loop.
@@ -177,7 +176,7 @@ func (ln *listener) register(e *engine) {
 	if e.paused.Load() || ln.registered || ln.suspended.Load() || ln.retired.Load() || ln.frontend.Load() == nil || len(loops) == 0 {
 		return
 	}
-	if e.standby.Load() && ln.dropping == sock.DropAll {
+	if e.standby.Load() && ln.dropping.Is(sock.DropAll) {
 		return
 	}
 	ln.registered = true
@@ -222,7 +221,7 @@ func (e *engine) retire(ln *listener) {
 	ln.unregister(e)
 	shared := ln.shared
 	if !shared {
-		_ = ln.dropInKernel(sock.DropAll) // or a connect between the last accept and the close is reset
+		_ = ln.dropInKernel(dropAll) // or a connect between the last accept and the close is reset
 		sock.StopListening(ln.fd)
 	}
 	ln.mu.Unlock()

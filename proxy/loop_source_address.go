@@ -13,7 +13,7 @@ import (
 // virtual address.
 func (l *loop) dialPlanFor(c *conn, v *backend.Server, settings *state.Settings) dialPlan {
 	p := dialPlan{server: v, to: v.Addr(), source: settings.Source, udp: c.phase == phaseFlow, survives: settings.Survive}
-	if p.survives && c.isPlainRelay() {
+	if p.survives && c.isPlainRelay() && !c.stays() {
 		p.source = l.engine.sources.survivalSource(settings, v)
 	}
 	return p

@@ -31,14 +31,7 @@ func (l *loop) deliverClient(client acceptedClient) bool {
 	return l.post(func(l *loop) {
 		defer l.arriving.Add(-1)
 		defer l.publishLoad()
-		if !l.stop && !l.engine.isStandby() {
-			l.serveAccepted(client)
-			return
-		}
-		c := l.openAccepted(client)
-		c.frontend.resetByStandby.Add(1)
-		l.setCause(c, NodeStandsBy)
-		l.abort(c)
+		l.serveAccepted(client)
 	})
 }
 

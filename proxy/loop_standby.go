@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"net/netip"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -23,7 +24,7 @@ func (e *engine) activate() {
 	}
 }
 
-// enterStandby stops accepting and resets every connection. Connections are closed before the
+// enterStandby stops accepting and resets the connections. They are closed before the
 // backlogs are emptied, because accepting from those may need the freed descriptors.
 func (e *engine) enterStandby() {
 	e.standbyMu.Lock()
@@ -48,7 +49,9 @@ func (e *engine) enterStandby() {
 	e.mu.Lock()                  // no listener is closed meanwhile
 	defer e.mu.Unlock()
 	for _, ln := range *e.listeners.Load() {
-		ln.resetBacklog(maxBacklog)
+		if !e.servesInAnyMode(ln) { // otherwise the loops sort its clients
+			ln.resetBacklog(maxBacklog)
+		}
 	}
 }
 
@@ -65,10 +68,13 @@ func (ln *listener) applyStandby(e *engine) {
 	standby := e.standby.Load()
 	var err sock.Errno
 	if !ln.retired.Load() {
-		if standby {
+		filter := e.filterFor(ln)
+		if filter.Is(sock.DropAll) {
 			ln.unregister(e)
 		}
-		err = ln.dropInKernel(e.filterFor(ln))
+		if err = ln.dropInKernel(filter); err != 0 && len(filter.Addrs) > 0 {
+			_ = ln.dropInKernel(sock.Filter{Drop: filter.ToAddrs}) // the list is too long for this kernel
+		}
 	}
 	ln.mu.Unlock()
 	if err != 0 {
@@ -81,14 +87,55 @@ func (ln *listener) applyStandby(e *engine) {
 // filterFor returns the filter that ln needs in the engine's mode. A draining node opens a flow
 // for any datagram that reaches it: its sender may have had one until a moment ago.
 func (e *engine) filterFor(ln *listener) sock.Filter {
-	switch {
-	case e.standby.Load():
-		return sock.DropAll
+	var toVirtual, toOwn sock.Drop
+	switch standby := e.standby.Load(); {
+	case e.stopped.Load(), standby && ln.frontend.Load() == nil:
+		return dropAll
+	case standby && ln.udp:
+		toVirtual, toOwn = sock.DropAll, sock.DropAll
+	case standby: // no other node could serve a client from this machine, so it is reset
+		toVirtual, toOwn = sock.DropAll, sock.DropRemote
 	case e.movedAway.Load() && !ln.udp:
-		return sock.DropSYN
+		toVirtual, toOwn = sock.DropSYN, sock.DropSYN
 	}
-	return sock.DropNone
+	if e.servesInAnyMode(ln) {
+		toOwn = sock.DropNone
+	}
+	switch {
+	case toOwn == toVirtual, e.sources.isVirtual(ln.addr.Addr()):
+		return sock.Filter{Drop: toVirtual}
+	case ln.anyAddr:
+		return sock.Filter{Drop: toOwn, Addrs: e.sources.current.Load().virtual, ToAddrs: toVirtual}
+	}
+	return sock.Filter{Drop: toOwn}
 }
+
+var dropAll = sock.Filter{Drop: sock.DropAll}
+
+// servesInAnyMode reports whether ln has addresses to which `serve_standby` applies. It means nothing
+// to a proxy that began by serving, which has no holder beside it.
+func (e *engine) servesInAnyMode(ln *listener) bool {
+	f := ln.frontend.Load()
+	return e.opts.Standby && f != nil && f.settings.Load().ServeStandby && !e.stopped.Load() && !e.sources.isVirtual(ln.addr.Addr())
+}
+
+// connStays reports whether a client that ln has accepted is served in any mode.
+func (e *engine) connStays(ln *listener, fd sock.FD) bool {
+	return e.servesInAnyMode(ln) && (!ln.anyAddr || !e.sources.isVirtual(sock.LocalAddr(fd).Addr()))
+}
+
+// flowStays is connStays for a UDP flow.
+func (e *engine) flowStays(ln *listener, key *flowKey) bool {
+	return e.servesInAnyMode(ln) && (!ln.anyAddr || !e.sources.isVirtual(netip.AddrFrom16(key.local)))
+}
+
+// refusesFlow reports whether the mode forbids a flow.
+func (e *engine) refusesFlow(ln *listener, key *flowKey) bool {
+	return e.standby.Load() && !e.flowStays(ln, key)
+}
+
+// stays reports whether c is unaffected by changes of the mode.
+func (c *conn) stays() bool { return c.half[clientSide].is(inAnyMode) }
 
 // canFilter reports whether the kernel can drop packets for ln. If not, clients that must not be
 // served are accepted and reset.
@@ -99,7 +146,7 @@ func (ln *listener) canFilter() bool { return sock.Native && ln.path == "" }
 // Without the filter it would be reset, or hang in the backlog of a standby. The caller holds mu
 // once the listener is published.
 func (ln *listener) dropInKernel(filter sock.Filter) sock.Errno {
-	if !ln.canFilter() || ln.dropping == filter {
+	if !ln.canFilter() || ln.dropping.Equal(filter) {
 		return 0
 	}
 	for _, fd := range ln.sockets() {
@@ -108,9 +155,7 @@ func (ln *listener) dropInKernel(filter sock.Filter) sock.Errno {
 		}
 	}
 	ln.dropping = filter
-	if filter == sock.DropNone {
-		ln.filtered.Add(1)
-	}
+	ln.filtered.Add(1)
 	return 0
 }
 
@@ -145,15 +190,15 @@ func (l *loop) resetNewClient(ln *listener) {
 	ln.resume(l.engine)
 }
 
-// resetAll resets all connections of the loop but the promoted ones, and
+// resetAll resets all connections of the loop but those that stay or are promoted, and
 // the backlogs of its draining listeners.
 func (l *loop) resetAll() {
 	l.leavePromoted()
-	for _, dl := range l.drainingListeners {
-		dl.ln.resetBacklog(maxBacklog)
-	}
-	l.closeDraining(func(drainingListener) bool { return true })
+	l.acceptFromDraining()
 	for _, s := range l.sessions { // first, so that their streams end with them
+		if s.conn.stays() {
+			continue
+		}
 		s.entry.resetByStandby.Add(1)
 		l.setCause(s.conn, NodeStandsBy)
 		l.abort(s.conn)
@@ -161,6 +206,9 @@ func (l *loop) resetAll() {
 	l.idleServers.removeAll()
 	var clients, servers []sock.FD
 	l.conns.all(func(c *conn) {
+		if c.stays() {
+			return
+		}
 		clients = c.half[clientSide].detach(clients)
 		servers = c.half[serverSide].detach(servers)
 		if !c.half[clientSide].is(isIdler) {

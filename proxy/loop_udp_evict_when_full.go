@@ -240,7 +240,7 @@ func (l *loop) onEvictionDone(req *evictionRequest, room bool) {
 	l.pendingEvictions--
 	index, known := l.flows.find(&req.key)
 	switch {
-	case known || req.listener.retired.Load() || l.engine.standby.Load():
+	case known || req.listener.retired.Load() || l.engine.refusesFlow(req.listener, &req.key):
 		l.cancelEviction(req, room)
 		if known {
 			l.forward(l.conns.at(index), req.data)

@@ -36,6 +36,9 @@ func (l *loop) openFlow(n *flowRequest, data []byte) {
 	c.phase, c.lastActive = phaseFlow, l.tick
 	c.half[clientSide].fd, c.half[serverSide].fd = -1, -1
 	c.half[clientSide].flags |= spoke
+	if l.engine.flowStays(n.listener, &n.key) {
+		c.half[clientSide].flags |= inAnyMode
+	}
 	fl := l.flows.add(c.index, f, n.key)
 	fl.listener, fl.peer = n.listener, n.peer
 	if settings := f.settings.Load(); settings.ProxyOut != state.ProxyOff {

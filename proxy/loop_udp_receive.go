@@ -52,7 +52,7 @@ func (l *loop) receive(ln *listener) {
 		return
 	}
 	fd := ln.udpSockets[l.index]
-	if l.engine.standby.Load() {
+	if l.engine.standby.Load() && !l.engine.servesInAnyMode(ln) {
 		discard(fd, maxReceive)
 		return
 	}
@@ -114,6 +114,9 @@ func (l *loop) handleDatagram(ln *listener, f *frontend, p *sock.Packets, i int,
 	key := flowKey{client: client, scope: scope, listener: ln.id, port: uint32(port)}
 	if ln.anyAddr {
 		key.local = p.Local(i)
+	}
+	if l.engine.refusesFlow(ln, &key) { // it came before the filter
+		return existingFlow
 	}
 	data, named := p.Data(i), proxyproto.Addrs{}
 	if sender := netip.AddrFrom16(client); proxyIn && f.trustsProxyHeader(sender) {

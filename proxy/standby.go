@@ -1,7 +1,15 @@
 package proxy
 
+import (
+	"slices"
+
+	"pen/state"
+)
+
 // Mode says whether a proxy takes clients. Its listeners are open in every mode, so that taking
 // over involves nothing that can fail.
+//
+// No mode applies to the clients of a service with `serve_standby` on addresses that are not virtual.
 type Mode uint8
 
 const (
@@ -9,8 +17,8 @@ const (
 	Serving Mode = iota
 
 	// Standby accepts none. New connects get no answer, so that the client retransmits and reaches
-	// the node that serves by then. On a Unix socket, which no other node can serve, clients are
-	// turned away. New listeners are still opened.
+	// the node that serves by then. Clients that no other node can serve, on a Unix socket or
+	// from this machine to one of its own addresses, are turned away. New listeners are still opened.
 	//
 	// Entering it resets every connection, including those without a server yet and those in the
 	// listen backlog. The reset goes to clients and servers; Unix sockets are just closed.
@@ -56,3 +64,17 @@ func (p *Proxy) IsServing() bool { return p.serving() }
 
 // serving reports whether the mode is Serving.
 func (p *Proxy) serving() bool { return !p.engine.isStandby() && !p.engine.movedAway.Load() }
+
+// servedOnStandby returns the services whose servers get clients from this node in every mode.
+func (p *Proxy) servedOnStandby(view *state.View) map[string]bool {
+	all := map[string]bool{}
+	isOwn := func(at listenAddr) bool { return !p.opts.isVirtual(at.addr.Addr()) }
+	for _, sv := range view.Services {
+		if sv.ServeStandby && slices.ContainsFunc(p.listenAddrsOf(sv), isOwn) {
+			for _, to := range view.Reachable(sv) {
+				all[to.Name] = true
+			}
+		}
+	}
+	return all
+}

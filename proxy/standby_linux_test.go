@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -21,15 +22,11 @@ import (
 // unanswered fails the test if a connect gets any answer: a handshake or a refusal.
 func unanswered(t testing.TB, at string) {
 	t.Helper()
-	c, err := net.DialTimeout("tcp", at, 150*time.Millisecond)
-	if !sock.Native { // without a filter the client is reset, maybe before its connect has returned
-		if err == nil {
-			defer c.Close()
-			c.SetDeadline(time.Now().Add(hangs))
-			cut(t, "a client of a standby", c)
-		}
+	if !sock.Native { // there is no filter
+		turnedAway(t, at)
 		return
 	}
+	c, err := net.DialTimeout("tcp", at, 150*time.Millisecond)
 	if err == nil {
 		c.Close()
 		t.Errorf("connected to %s", at)
@@ -39,6 +36,22 @@ func unanswered(t testing.TB, at string) {
 		t.Errorf("connect to %s: %v, want no answer", at, err)
 	}
 }
+
+// turnedAway fails the test unless a client is reset, maybe before its connect has returned.
+func turnedAway(t testing.TB, at string) {
+	t.Helper()
+	c, err := net.DialTimeout("tcp", at, hangs)
+	if err == nil {
+		defer c.Close()
+		c.SetDeadline(time.Now().Add(hangs))
+		cut(t, "a client of a standby", c)
+	} else if sock.Native && !errors.Is(err, unix.ECONNRESET) {
+		t.Errorf("connect to %s: %v, want a reset", at, err)
+	}
+}
+
+// virtualLoopback makes a standby treat the clients of a test like those from other machines.
+var virtualLoopback = []netip.Addr{netip.MustParseAddr("127.0.0.1")}
 
 // cut fails the test unless the stream ends with a reset, whatever comes before.
 func cut(t testing.TB, who string, c io.Reader) {
@@ -72,7 +85,7 @@ func (s *testProxy) spotless() {
 func TestWhoStandsByDoesNotAnswer(t *testing.T) {
 	tier.NeedRoot(t) // for a filter on a TCP socket
 	needNativeSockets(t)
-	s := newUnstartedProxy(t, Options{Loops: 2, Standby: true}, 0, startServer(t, loopback, echo))
+	s := newUnstartedProxy(t, Options{Loops: 2, Standby: true, Virtual: virtualLoopback}, 0, startServer(t, loopback, echo))
 	unanswered(t, s.Address("")) // before Run
 	s.start()
 	s.listen(free(t)) // opened meanwhile
@@ -92,7 +105,7 @@ func TestWhoStandsByDoesNotAnswer(t *testing.T) {
 func TestWhoCameBeforeServeIsServed(t *testing.T) {
 	tier.NeedRoot(t) // for a filter on a TCP socket
 	needNativeSockets(t)
-	s := newTestProxy(t, Options{Standby: true}, startServer(t, loopback, echo))
+	s := newTestProxy(t, Options{Standby: true, Virtual: virtualLoopback}, startServer(t, loopback, echo))
 	came := make(chan duplex)
 	go func() {
 		c, err := (&net.Dialer{Timeout: 5 * time.Second}).Dial("tcp", s.Address(""))
@@ -162,7 +175,7 @@ func TestStandbyResetsBothSides(t *testing.T) {
 		for who, c := range map[string]duplex{"the server of a client that had ended": endedServer, "the client of a server that had ended": quiet, "the server that had ended": quietServer} {
 			eventually(t, who+" can not write", func() bool { _, err := c.Write([]byte("x")); return err != nil })
 		}
-		unanswered(t, s.Address(""))
+		turnedAway(t, s.Address(""))
 
 		s.SetMode(Serving)
 		client, server := pair()
@@ -216,7 +229,7 @@ func TestStandbyResetsWhoWaits(t *testing.T) {
 	early.SetMode(Standby)
 	cut(t, "who came early", c)
 	early.start()
-	unanswered(t, early.Address(""))
+	turnedAway(t, early.Address(""))
 	early.SetMode(Serving)
 	exchange(t, early.dial(), "served")
 }
@@ -240,7 +253,7 @@ func TestUnixClientsAreTurnedAwayInStandby(t *testing.T) {
 // Under load each exchange is whole, or the client is told that it is not.
 func TestStandbyAndServeByTurns(t *testing.T) {
 	tier.NeedRoot(t) // for a filter on a TCP socket
-	s := newTestProxy(t, Options{Loops: 2}, startServer(t, loopback, echo), startServer(t, loopback, echo))
+	s := newTestProxy(t, Options{Loops: 2, Virtual: virtualLoopback}, startServer(t, loopback, echo), startServer(t, loopback, echo))
 	at := s.Address("")
 	var wg sync.WaitGroup
 	var whole, resets atomic.Int64

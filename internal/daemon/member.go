@@ -78,7 +78,8 @@ type member struct {
 	planMu sync.Mutex   // guards plan; held while its digest is set
 	plan   *config.Plan // what this node's file and command line ask for
 
-	diskStateTried time.Time // when useDiskState was last tried; owned by its one caller
+	diskStateMu    sync.Mutex // held by useDiskState
+	diskStateTried time.Time  // when that was last tried
 }
 
 // openMember opens a cluster member, builds the components on its state, and connects it to them.

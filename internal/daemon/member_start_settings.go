@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"pen/internal/base/wait"
@@ -105,9 +106,10 @@ func (m *member) adoptSettings() {
 }
 
 // serveWithoutLeader falls back on the disk's settings on a node that needs no lease to serve: one
-// with anycast addresses, or none. It waits first, since those settings may be out of date.
+// with anycast addresses, with none, or with `serve_standby`. It waits first, since those settings may
+// be out of date.
 func (m *member) serveWithoutLeader(ctx context.Context) {
-	if m.owner.HasAddresses() || m.self.Witness {
+	if m.owner.HasAddresses() && !servesStandby(m.filePlan().View) || m.self.Witness {
 		return
 	}
 	for m.ready() != nil && wait.Sleep(ctx, diskStateRetry) {
@@ -117,9 +119,17 @@ func (m *member) serveWithoutLeader(ctx context.Context) {
 	}
 }
 
+func servesStandby(v *state.View) bool {
+	return slices.ContainsFunc(v.Services, func(s *state.Service) bool { return s.ServeStandby })
+}
+
 // useDiskState takes the log on this node's disk as the cluster's settings. It is for a node that
 // has started without a quorum, so that no leader can say what was committed.
 func (m *member) useDiskState() {
+	if !m.diskStateMu.TryLock() {
+		return
+	}
+	defer m.diskStateMu.Unlock()
 	if m.ready() == nil || time.Since(m.diskStateTried) < diskStateRetry {
 		return
 	}

@@ -52,6 +52,11 @@ func (m *member) shutdown(ctx context.Context) {
 	impatient, stop := untilSecondSignal(ctx)
 	defer stop()
 	defer context.AfterFunc(impatient, func() { m.drains.Shorten(0) })()
+	patience, cancel := context.WithTimeout(impatient, drainTimeout(m.node.View()))
+	defer cancel()
 	m.survival.BeforeStop()
 	m.owner.Resign(ctx)
+	if servesStandby(m.node.View()) {
+		m.proxy.Drain(patience)
+	}
 }

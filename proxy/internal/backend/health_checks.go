@@ -40,7 +40,8 @@ func (h *Monitor) Update() {
 	var onStandby []checkedServer
 	for _, s := range h.opts.Services() {
 		cfg := s.config.Load()
-		serves := h.opts.Serving() && (s.prober.HasClients() || cfg.Engine() == state.EngineDirect) && h.mayRun(cfg)
+		s.followRole(h.opts.Serving())
+		serves := h.serves(s) && (s.prober.HasClients() || cfg.Engine() == state.EngineDirect) && h.mayRun(cfg)
 		for i := range cfg.slots {
 			v := cfg.slots[i].server
 			watched := serves && cfg.check != nil && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint

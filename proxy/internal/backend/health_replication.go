@@ -89,6 +89,7 @@ type failureReporter struct {
 	wake     wait.Signal
 	failures atomic.Uint64 // proposals that failed, each of which is tried again
 	draining atomic.Bool   // see Service.SetDraining
+	local    atomic.Bool   // see Service.followRole
 
 	reporting wait.Mutex // held while proposing
 	failing   bool       // the last proposal has failed; guarded by reporting
@@ -133,7 +134,7 @@ func (v *Server) forgetOwnFailures() {
 
 // queue schedules v's status for replication. It never blocks.
 func (fr *failureReporter) queue(v *Server) {
-	if fr.draining.Load() || v.sync.queued.Swap(true) {
+	if fr.draining.Load() || fr.local.Load() || v.sync.queued.Swap(true) {
 		return
 	}
 	fr.mu.Lock()

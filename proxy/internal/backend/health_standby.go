@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -109,4 +110,39 @@ func (s *Service) LastCheck(index int) (passed, known bool) {
 	}
 	last := slot.server.answer.Load()
 	return last == answered, last != notAsked
+}
+
+// SetServedOnStandby says whether the service has clients also while this node is not the serving
+// one. It then checks and probes the servers as that node does, since there may be none, or no quorum
+// to replicate its verdicts. Call Monitor.Update afterwards.
+func (s *Service) SetServedOnStandby(on bool) { s.servedOnStandby.Store(on) }
+
+// serves reports whether this node's mode lets clients come to s.
+func (h *Monitor) serves(s *Service) bool { return h.opts.Serving() || s.servedOnStandby.Load() }
+
+// followRole keeps the findings of a standby that has clients local: it may be the only node that has
+// lost a server. When it takes over, it announces and replicates what differs from the state.
+func (s *Service) followRole(serving bool) {
+	if !serving {
+		s.reporter.local.CompareAndSwap(false, s.servedOnStandby.Load())
+		return
+	}
+	if !s.reporter.local.Swap(false) {
+		return
+	}
+	cfg := s.config.Load()
+	for slot := range cfg.allSlots() {
+		v := slot.server
+		v.sync.mu.Lock()
+		announcedDown := v.sync.stateDown != 0 || (v.sync.stateFailedAt != 0 || v.sync.stateSilent != 0) && cfg.Blacklist > 0
+		v.sync.resent = false
+		v.sync.mu.Unlock()
+		v.transitions.mu.Lock()
+		v.transitions.down = announcedDown
+		v.transitions.mu.Unlock()
+		if why := cmp.Or(v.downNow().Reason, "found while this node stood by"); s.noteTransition(v, why) {
+			s.log.Info("server changed before the takeover", "service", s.name, v.Attrs(), "down", !announcedDown, "why", why)
+		}
+		s.reporter.queue(v)
+	}
 }

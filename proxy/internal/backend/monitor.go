@@ -75,10 +75,7 @@ func (h *Monitor) Run(ctx context.Context) {
 
 // served returns the services that this node currently serves.
 func (h *Monitor) served() []*Service {
-	if !h.opts.Serving() {
-		return nil
-	}
-	return slices.DeleteFunc(h.opts.Services(), func(s *Service) bool { return !s.prober.HasClients() })
+	return slices.DeleteFunc(h.opts.Services(), func(s *Service) bool { return !h.serves(s) || !s.prober.HasClients() })
 }
 
 // AllowPrograms sets the programs that this node may run as health checks.

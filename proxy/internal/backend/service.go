@@ -56,6 +56,8 @@ type Service struct {
 	name string
 	log  *slog.Logger
 
+	servedOnStandby atomic.Bool
+
 	config   atomic.Pointer[serviceConfig]
 	affinity *affinity.Table
 	reporter *failureReporter

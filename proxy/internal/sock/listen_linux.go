@@ -3,9 +3,7 @@
 package sock
 
 import (
-	"math"
 	"net/netip"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -106,7 +104,7 @@ func (l *Listen) prepare(fd FD, family int) (err Errno) {
 	if err == 0 && l.Absent {
 		err = setIPFlag(fd, family, unix.IP_FREEBIND, unix.IPV6_FREEBIND)
 	}
-	if l.Filter != DropNone {
+	if !l.Filter.Is(DropNone) {
 		SetFilter(fd, l.Filter) // the caller sets it again, and sees any error then
 	}
 	return err
@@ -145,30 +143,3 @@ func StopListening(FD) {}
 
 // Chown gives a socket to another user.
 func Chown(fd FD, uid, gid int) error { return unix.Fchown(int(fd), uid, gid) }
-
-// filterPrograms are the filters' programs. That of a TCP socket sees a packet from its TCP header on.
-var filterPrograms = [...][]unix.SockFilter{
-	DropAll: {{Code: unix.BPF_RET | unix.BPF_K}},
-	DropSYN: {
-		{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: 13},    // the flags
-		{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: 0x12}, // SYN and ACK
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: 0x02, Jf: 3},
-		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: 1<<32 - 0x1000 + 28}, // SKF_AD_OFF + SKF_AD_HATYPE
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.ARPHRD_LOOPBACK, Jt: 1},
-		{Code: unix.BPF_RET | unix.BPF_K},
-		{Code: unix.BPF_RET | unix.BPF_K, K: math.MaxUint32},
-	},
-}
-
-// SetFilter attaches, replaces or removes the filter of a TCP or UDP listener.
-func SetFilter(fd FD, filter Filter) Errno {
-	if code := filterPrograms[filter]; code != nil {
-		program := unix.SockFprog{Len: uint16(len(code)), Filter: &code[0]}
-		_, err := retry(unix.SYS_SETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, uintptr(unsafe.Pointer(&program)), unsafe.Sizeof(program), 0)
-		return err
-	}
-	if err := setOption(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0); err != unix.ENOENT {
-		return err
-	}
-	return 0
-}

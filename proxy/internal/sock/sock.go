@@ -14,6 +14,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"syscall"
 )
 
@@ -106,12 +107,30 @@ type Listen struct {
 func (l *Listen) dualStack() bool { return l.Addr.Addr().IsUnspecified() || l.Addr.Addr().Is4In6() }
 
 // Filter says which packets to a listener the kernel drops.
-type Filter uint8
+type Filter struct {
+	Drop Drop
 
-// The filters.
+	// For packets to one of Addrs, ToAddrs applies instead.
+	Addrs   []netip.Addr
+	ToAddrs Drop
+}
+
+// Is reports whether f applies d to every destination.
+func (f Filter) Is(d Drop) bool { return f.Drop == d && len(f.Addrs) == 0 }
+
+// Equal reports whether two filters are the same.
+func (f Filter) Equal(g Filter) bool {
+	return f.Drop == g.Drop && f.ToAddrs == g.ToAddrs && slices.Equal(f.Addrs, g.Addrs)
+}
+
+// Drop is a class of packets.
+type Drop uint8
+
+// The classes.
 const (
-	DropNone Filter = iota
-	DropSYN         // only those that begin a connection, unless they come from this machine
+	DropNone   Drop = iota
+	DropSYN         // those from other machines that begin a connection
+	DropRemote      // all from other machines
 	DropAll
 )
 
