@@ -31,8 +31,9 @@ done
 for file in deploy/examples/*.conf deploy/single.conf deploy/monitoring/*; do put 644 "$file" "share/doc/pen/examples/${file##*/}"; done
 for file in deploy/routing/*.conf; do put 644 "$file" "share/doc/pen/examples/routing/${file##*/}"; done
 put 755 deploy/routing/bgp-session share/pen/routing/bgp-session
-# Not under doc, which some systems leave out: systemd reads the first, and pen runs the others.
+# Not under doc, which some systems leave out: systemd reads the first two, and pen runs the others.
 put 644 deploy/survive.conf share/pen/survive.conf
+put 644 deploy/run-as.conf share/pen/run-as.conf
 for program in hetzner aws; do
 	put 755 "deploy/cloud/$program" "share/pen/cloud/$program"
 	put 644 "deploy/cloud/$program.env" "share/pen/cloud/$program.env"
@@ -48,7 +49,7 @@ complete bash share/bash-completion/completions/pen share/bash-completion/comple
 complete zsh share/zsh/site-functions/_pen
 complete fish share/fish/vendor_completions.d/pen.fish share/fish/vendor_completions.d/penctl.fish
 
-for unit in pen.service pen@.service; do
+for unit in pen.service pen@.service pen-run-as.socket pen-run-as@.service; do
 	sed "s|/usr/local/bin/|$PREFIX/bin/|" deploy/$unit >"$made/unit"
 	put 644 "$made/unit" lib/systemd/system/$unit
 done

@@ -78,7 +78,7 @@ func TestDrainingServesOnlyThoseWhoCameBefore(t *testing.T) {
 		s.SetMode(Standby)
 		cut(t, "the client", local)
 		s.SetMode(Draining)
-		turnedAway(t, at)
+		resetAtOnce(t, at)
 		s.spotless()
 	}
 }

@@ -23,7 +23,7 @@ import (
 func unanswered(t testing.TB, at string) {
 	t.Helper()
 	if !sock.Native { // there is no filter
-		turnedAway(t, at)
+		resetAtOnce(t, at)
 		return
 	}
 	c, err := net.DialTimeout("tcp", at, 150*time.Millisecond)
@@ -37,8 +37,8 @@ func unanswered(t testing.TB, at string) {
 	}
 }
 
-// turnedAway fails the test unless a client is reset, maybe before its connect has returned.
-func turnedAway(t testing.TB, at string) {
+// resetAtOnce fails the test unless a client is reset, maybe before its connect has returned.
+func resetAtOnce(t testing.TB, at string) {
 	t.Helper()
 	c, err := net.DialTimeout("tcp", at, hangs)
 	if err == nil {
@@ -175,7 +175,7 @@ func TestStandbyResetsBothSides(t *testing.T) {
 		for who, c := range map[string]duplex{"the server of a client that had ended": endedServer, "the client of a server that had ended": quiet, "the server that had ended": quietServer} {
 			eventually(t, who+" can not write", func() bool { _, err := c.Write([]byte("x")); return err != nil })
 		}
-		turnedAway(t, s.Address(""))
+		resetAtOnce(t, s.Address(""))
 
 		s.SetMode(Serving)
 		client, server := pair()
@@ -229,7 +229,7 @@ func TestStandbyResetsWhoWaits(t *testing.T) {
 	early.SetMode(Standby)
 	cut(t, "who came early", c)
 	early.start()
-	turnedAway(t, early.Address(""))
+	resetAtOnce(t, early.Address(""))
 	early.SetMode(Serving)
 	exchange(t, early.dial(), "served")
 }

@@ -36,7 +36,7 @@ func TestStandbyServesOwnAddressesOfAWildcard(t *testing.T) {
 	s.listen("[::]:80")
 	for family := range own {
 		own, virtual := on(own[family], "80"), on(virtual[family], "80")
-		turnedAway(t, own)
+		resetAtOnce(t, own)
 		unanswered(t, virtual)
 		far.in(func() { unanswered(t, own) })
 

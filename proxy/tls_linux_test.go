@@ -193,7 +193,7 @@ func TestTLSStandbyResetsBothSides(t *testing.T) {
 	if n := s.Stats("").Reset; n != 2 {
 		t.Errorf("%d resets are counted, want 2", n)
 	}
-	turnedAway(t, s.Address(""))
+	resetAtOnce(t, s.Address(""))
 	s.SetMode(Serving)
 	s.connect(s.client())
 }

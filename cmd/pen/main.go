@@ -15,6 +15,7 @@ import (
 	"pen/internal/daemon"
 	"pen/internal/host/winservice"
 	"pen/internal/node/privileges"
+	"pen/internal/node/runas"
 	"pen/vip"
 )
 
@@ -34,6 +35,9 @@ func main() {
 	}
 	if vip.IsGuard() {
 		os.Exit(vip.RunGuard())
+	}
+	if len(os.Args) > 1 && os.Args[1] == runas.HelperFlag {
+		os.Exit(runAsHelper(os.Args[2:]))
 	}
 	// Keep running if the reader of the log exits.
 	signal.Ignore(syscall.SIGPIPE)
@@ -126,6 +130,14 @@ func check(ctx context.Context, line *config.CommandLine) int {
 
 func release(line *config.CommandLine) int {
 	if err := daemon.Release(line, os.Stdout); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return failed
+	}
+	return ok
+}
+
+func runAsHelper(files []string) int {
+	if err := runas.RunHelper(files); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return failed
 	}

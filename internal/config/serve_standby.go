@@ -62,5 +62,5 @@ func (c *checks) listensAt(l state.Listen, address string) bool {
 	}
 	bound := l.Addr.Addr()
 	own := to.Addr().IsLoopback() || slices.ContainsFunc(c.Local.Peers, func(p Peer) bool { return p.Addr.Addr() == to.Addr() })
-	return bound == to.Addr() || own && bound.IsUnspecified() && (bound.Is6() || to.Addr().Is4())
+	return bound == to.Addr() || own && covers(bound, to.Addr())
 }

@@ -10,7 +10,7 @@ func TestCheckOfStandbysAndUsers(t *testing.T) {
 	for text, want := range map[string]string{
 		"listen *:80\nserve_standby\ntrack 80 http /":  "",
 		"listen *:80\ntrack 80 http /":                 ownPort,
-		"listen *:80\ntrack [::1]:80 tcp":              ownPort,
+		"listen :::80\ntrack [::1]:80 tcp":             ownPort,
 		"listen 127.0.0.1:80\ntrack localhost:80 tcp":  ownPort,
 		"listen /run/a\ntrack /run/a http /":           ownPort,
 		"listen *:53\nprotocol udp\ntrack 53 dns a.b":  ownPort,

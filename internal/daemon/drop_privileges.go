@@ -68,7 +68,7 @@ func (m *member) afterDrop(l *config.Local) (func() error, error) {
 		if m.exec != nil {
 			errs = append(errs, preflight.CheckAnnounceProgram(l.Announce.Program))
 		}
-		if m.notify != nil {
+		if m.notify != nil && l.NotifyRunAs == "" {
 			errs = append(errs, preflight.CheckNotify(l.Notify))
 		}
 		return errors.Join(errs...)

@@ -22,6 +22,7 @@ import (
 	"pen/internal/node/notify"
 	"pen/internal/node/reach"
 	"pen/internal/node/records"
+	"pen/internal/node/runas"
 	"pen/internal/node/self"
 	"pen/internal/node/survive"
 	"pen/proxy"
@@ -57,6 +58,7 @@ type member struct {
 	drains   *drain.Drainer
 	anycast  holder.Announcer // nil without `anycast`
 	tracking tracking
+	runAs    *runas.Client
 	notify   *notify.Program // nil without `notify`
 	exec     *holder.Exec    // nil without `announce exec`
 
@@ -126,6 +128,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 	if m.self, err = self.Of(local); err != nil {
 		return nil, nil, err
 	}
+	m.openRunAs(local)
 	if err := m.openTracking(local); err != nil {
 		return nil, nil, err
 	}
@@ -151,6 +154,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 	}
 	if local.Notify != "" {
 		m.notify = notify.New(local.Notify, local.Cluster, c.Node, d.log)
+		m.notify.Delegate = m.runAs.Notify(local)
 	}
 	if m.node, err = cluster.Open(c); err != nil {
 		return nil, nil, err
@@ -220,6 +224,7 @@ func virtualAddrs(l *config.Local) []netip.Addr { return l.Virtual() }
 // run takes part in the cluster until ctx ends. Then it removes the addresses, announces their
 // release, and leaves the cluster last.
 func (m *member) run(ctx context.Context) error {
+	defer m.runAs.Close()
 	always := context.WithoutCancel(ctx)
 	group, parts := errgroup.WithContext(always)
 	clusterCtx, leave := context.WithCancel(parts)
@@ -231,6 +236,7 @@ func (m *member) run(ctx context.Context) error {
 	group.Go(func() error { m.seedNewCluster(clusterCtx); return nil })
 	group.Go(func() error { m.serveWithoutLeader(clusterCtx); return nil })
 	group.Go(func() error { m.tracking.Run(clusterCtx); return nil })
+	group.Go(func() error { m.runAs.Watch(clusterCtx, m.owner.Impairment("run as")); return nil })
 	group.Go(func() error { m.followVIPs(clusterCtx); return nil })
 	group.Go(func() error { m.upgrader.run(m.holds); return nil })
 	notifyCtx, stopNotify := context.WithCancel(always)

@@ -7,6 +7,7 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/node/holder"
+	"pen/internal/node/runas"
 	"pen/internal/node/self"
 	"pen/internal/node/track"
 	"pen/vip"
@@ -21,6 +22,22 @@ type tracking struct {
 	// Guarded by the daemon's reloadMu:
 	plan track.Plan // in force
 	next track.Plan // of the file that is being reloaded
+}
+
+// openRunAs starts the helper while this process may still be root. A node without one is impaired,
+// but the cluster needs its vote.
+func (m *member) openRunAs(l *config.Local) {
+	m.runAs = runas.New(l)
+	if err := m.runAs.Prepare(m.holds, l); err != nil {
+		m.log.Error("programs cannot be run", "err", err)
+	}
+}
+
+// withTracking returns the settings of this process as a reload to t leaves them.
+func (m *member) withTracking(t config.Tracking) *config.Local {
+	l := *m.local.Load()
+	l.Tracking = t
+	return &l
 }
 
 // openTracking prepares the checks of this node's file. A witness runs none.
@@ -38,6 +55,7 @@ func (m *member) planTracking(l *config.Local) (track.Plan, error) {
 		return track.Plan{}, nil
 	}
 	plan, problems := track.NewPlan(l, self.Name(), m.tracking.plan)
+	plan.Runner = m.runAs.Track(m.withTracking(l.Tracking))
 	var errs []error
 	for _, p := range problems {
 		if p.Warning {
@@ -57,6 +75,11 @@ func (m *member) prepareTracking(l *config.Local) (err error) {
 			return fmt.Errorf("track: %w", err)
 		}
 	}
+	if l.Tracking.RunAs != "" {
+		if err := m.runAs.Prepare(m.holds, m.withTracking(l.Tracking)); err != nil {
+			return fmt.Errorf("track_run_as: %w", err)
+		}
+	}
 	m.tracking.next, err = m.planTracking(l)
 	return err
 }
@@ -65,6 +88,7 @@ func (m *member) prepareTracking(l *config.Local) (err error) {
 func (m *member) applyTracking() {
 	m.tracking.plan = m.tracking.next
 	m.tracking.Set(m.tracking.plan)
+	m.runAs.Use(m.withTracking(m.tracking.plan.Tracking))
 }
 
 // trackErr returns why the tracked checks forbid this node to hold the addresses. With

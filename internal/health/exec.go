@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"syscall"
 	"time"
 
@@ -35,8 +34,11 @@ func (c *Check) acquireProgramSlot(ctx context.Context, timeout time.Duration) (
 // reason.
 func runProgram(ctx context.Context, file string, s *Server) error {
 	said, began := &program.FirstLine{Max: maxQuoted + 1}, time.Now()
+	if s.Runner != nil {
+		ctx = program.WithRunner(ctx, s.Runner)
+	}
 	err := program.Run(ctx, &program.Command{File: file, Args: s.Args, Env: s.Env, Output: said})
-	switch exit, ended := errors.AsType[*exec.ExitError](err); {
+	switch exit, ended := errors.AsType[program.ExitError](err); {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:

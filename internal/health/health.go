@@ -13,6 +13,8 @@ import (
 	"net"
 	"strings"
 	"time"
+
+	"pen/internal/host/program"
 )
 
 // A Check is a parsed health check. It is immutable.
@@ -50,6 +52,8 @@ type Server struct {
 	UDP bool
 	// Args and Env are what a program is run with.
 	Args, Env []string
+	// Runner, if not nil, runs the program in place of this process.
+	Runner program.Runner
 }
 
 // tlsName is the name that a handshake asks for; empty: none.

@@ -33,6 +33,15 @@ func TestInstances(t *testing.T) {
 	m.types("penctl -i shop cluster", "10.0.0.11:7952")
 	m.types("pen --check --instance shop", "!warning")
 
+	// A tracked program of root, which pen's sandbox hides.
+	m.types(`printf '#!/bin/sh\nid -u >>/root/ran\n' >/root/check && chmod 700 /root/check`)
+	m.types(`printf 'track exec /root/check\ntrack_run_as root\n' >>/etc/pen/shop/pen.conf && systemctl restart pen@shop`)
+	const dropIn = "mkdir -p /etc/systemd/system/pen@shop.service.d/ && ln -s /usr/share/pen/run-as.conf /etc/systemd/system/pen@shop.service.d/" +
+		" && systemctl daemon-reload && systemctl restart pen@shop"
+	m.types("penctl -i shop doctor || true", "/usr/share/pen/run-as.conf")
+	m.types(dropIn+" && until [ -s /root/ran ]; do sleep 0.1; done; echo user $(head -1 /root/ran)", "user 0")
+	m.types("systemctl stop pen@shop; while systemctl -q is-active 'pen-run-as*'; do sleep 0.1; done; rm -r /etc/systemd/system/pen@shop.service.d; systemctl daemon-reload")
+
 	m.types("dpkg -r pen; systemctl is-active pen pen@web-1 pen@db || true", "inactive\ninactive\ninactive\n")
 	m.types("cp -r /etc/pen/db /etc/pen/backup; dpkg -P pen >/dev/null 2>&1; find /etc/pen /var/lib/pen* /etc/systemd/system/*/pen* -name 'pen*' -prune 2>/dev/null; find /etc/pen -type f",
 		"backup/pen.conf", "!pen@", "!/db", "!web-1")

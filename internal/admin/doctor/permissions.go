@@ -8,17 +8,27 @@ import (
 
 	"pen/internal/admin/facts"
 	"pen/internal/node/privileges"
+	"pen/internal/node/runas"
 	"pen/internal/node/self"
 	"pen/proxy"
 )
 
-// missingRights finds capabilities that the settings need and the process does not have.
+// missingRights finds rights that the settings need and the process does not have.
 func missingRights(m *machine) (all []facts.Problem, err error) {
 	for _, c := range privileges.Missing(m.local, m.view) {
 		all = append(all, facts.Problem{
 			Text: fmt.Sprintf("pen lacks the capability %s, which %s needs", c.Name, c.Word),
 			Why:  c.Word + " does not work from the next change on",
 			Fix:  fmt.Sprintf("systemctl edit %s, with AmbientCapabilities=%s in [Service]; then systemctl restart %[1]s", m.local.Instance.Unit(), c.Name),
+		})
+	}
+	if fix := runas.DropInAdvice(m.local); fix != "" {
+		all = append(all, facts.Problem{Text: "pen cannot run programs as another user", Why: "the programs of track_run_as and notify_run_as fail", Fix: fix})
+	}
+	if os.Geteuid() == 0 && m.local.Tracking.RunAs+m.local.NotifyRunAs != "" {
+		all = append(all, facts.Problem{
+			Text: "pen itself runs as root, although a helper runs its programs", Advice: true,
+			Why: "whoever takes over the proxy or the control port is root", Fix: "add `user pen`, and restart pen",
 		})
 	}
 	return all, nil

@@ -26,9 +26,16 @@ type Command struct {
 	Args   []string  // what it is told, without a shell
 	Env    []string  // NAME=VALUE; with PATH that is all there is
 	Output io.Writer // gets what it says, on both ways
+	User   *User     // runs it, in the root directory and with HOME and USER; nil: this process's user
 
 	// EndsWithParent has Linux kill the program, though not its children, when this process dies.
 	EndsWithParent bool
+}
+
+// An ExitError says that a program has run, and failed.
+type ExitError interface {
+	error
+	ExitCode() int
 }
 
 // A Runner stands in for Run.
@@ -43,7 +50,7 @@ func WithRunner(ctx context.Context, r Runner) context.Context {
 
 // Run runs a program to its end. When ctx ends before it is killed, with all that is in its
 // process group. A program that ends by itself with another status than 0 gives an
-// *exec.ExitError.
+// ExitError.
 //
 // Its standard input is empty, and it gets no other descriptors, and no capabilities but root's
 // own.
@@ -57,6 +64,10 @@ func Run(ctx context.Context, c *Command) error {
 	cmd.Stdout, cmd.Stderr = c.Output, c.Output // the same: one writer
 	cmd.WaitDelay = outputDelay
 	group(cmd)
+	if u := c.User; u != nil {
+		cmd.Dir, cmd.Env = "/", append(cmd.Env, "HOME="+u.home, "USER="+u.name)
+		setIDs(cmd, u.UID, u.groups)
+	}
 	if c.EndsWithParent {
 		// The kernel's parent is the thread, which another goroutine could lock and end.
 		runtime.LockOSThread()

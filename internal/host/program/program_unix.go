@@ -26,3 +26,7 @@ func group(cmd *exec.Cmd) {
 		return err
 	}
 }
+
+func setIDs(cmd *exec.Cmd, uid uint32, groups []uint32) {
+	cmd.SysProcAttr.Credential = &syscall.Credential{Uid: uid, Gid: groups[0], Groups: groups}
+}

@@ -2,12 +2,14 @@ package notify
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"strconv"
 	"sync"
 	"time"
 
 	"pen/internal/base/textfmt"
+	"pen/internal/host/program"
 	"pen/internal/node/privileges"
 )
 
@@ -21,27 +23,42 @@ import (
 // beside what program.Run sets. The program is killed after 30 seconds, or 5 seconds after pen
 // begins to stop.
 type Program struct {
+	Delegate Delegate // may be set before Run
+
 	runner
 	cluster, node string
 
-	next chan change // the newest change that is still pending
+	next chan Change // the newest change that is still pending
 
 	mu     sync.Mutex // guards what follows, and is held while a change is queued
-	role   change     // the last given to Follow
-	told   change     // the last that was queued
+	role   Change     // the last given to Follow
+	told   Change     // the last that was queued
 	toldAt time.Time
 }
 
-// A change is a new role to pass to the program.
-type change struct {
-	state  string
-	term   uint64
-	reason string // of a fault
+// A Change is a new role to pass to the program.
+type Change struct {
+	State  string
+	Term   uint64
+	Reason string // of a fault
 }
+
+// Arguments returns what the program is run with.
+func (c Change) Arguments(cluster, node string) (args, env []string) {
+	term := strconv.FormatUint(c.Term, 10)
+	env = []string{"PEN_CLUSTER=" + cluster, "PEN_NODE=" + node, "PEN_STATE=" + c.State, "PEN_TERM=" + term}
+	if c.Reason != "" {
+		env = append(env, "PEN_REASON="+textfmt.Printable(c.Reason))
+	}
+	return []string{c.State, cluster, term}, env
+}
+
+// A Delegate runs the program in place of this process.
+type Delegate func(ctx context.Context, c Change, output io.Writer) error
 
 // New returns a Program that runs file for that cluster and node.
 func New(file, cluster, node string, log *slog.Logger) *Program {
-	return &Program{runner: newRunner(file, log), cluster: cluster, node: node, next: make(chan change, 1)}
+	return &Program{runner: newRunner(file, log), cluster: cluster, node: node, next: make(chan Change, 1)}
 }
 
 // Follow is given every transition of this node's role, and queues those that the program does not
@@ -50,7 +67,7 @@ func New(file, cluster, node string, log *slog.Logger) *Program {
 func (n *Program) Follow(state string, term uint64, reason string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.role = (change{state, term, reason}); state != "" && state != n.told.state || state == "holder" && term != n.told.term {
+	if n.role = (Change{state, term, reason}); state != "" && state != n.told.State || state == "holder" && term != n.told.Term {
 		n.queue(n.role)
 	}
 }
@@ -60,7 +77,7 @@ func (n *Program) Follow(state string, term uint64, reason string) {
 func (n *Program) RepeatHolder(rivalUntil time.Time) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.role.state != "holder" || !n.toldAt.Before(rivalUntil) {
+	if n.role.State != "holder" || !n.toldAt.Before(rivalUntil) {
 		return false
 	}
 	n.queue(n.role)
@@ -68,7 +85,7 @@ func (n *Program) RepeatHolder(rivalUntil time.Time) bool {
 }
 
 // queue replaces the pending change. It is called with mu held.
-func (n *Program) queue(c change) {
+func (n *Program) queue(c Change) {
 	n.told, n.toldAt = c, time.Now()
 	select {
 	case <-n.next:
@@ -100,15 +117,14 @@ func (n *Program) Run(ctx context.Context) error {
 
 // notify runs the program once and waits for it. During shutdown it still waits, with a shorter
 // timeout.
-func (n *Program) notify(parent context.Context, c change) {
+func (n *Program) notify(parent context.Context, c Change) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
 	defer cancel()
 	stop := context.AfterFunc(parent, func() { time.AfterFunc(n.last, cancel) })
 	defer stop()
-	term := strconv.FormatUint(c.term, 10)
-	env := []string{"PEN_CLUSTER=" + n.cluster, "PEN_NODE=" + n.node, "PEN_STATE=" + c.state, "PEN_TERM=" + term}
-	if c.reason != "" {
-		env = append(env, "PEN_REASON="+textfmt.Printable(c.reason))
+	if n.Delegate != nil {
+		ctx = program.WithRunner(ctx, func(ctx context.Context, p *program.Command) error { return n.Delegate(ctx, c, p.Output) })
 	}
-	n.run(ctx, []string{c.state, n.cluster, term}, env, []any{"state", c.state}, "term", c.term)
+	args, env := c.Arguments(n.cluster, n.node)
+	n.run(ctx, args, env, []any{"state", c.State}, "term", c.Term)
 }

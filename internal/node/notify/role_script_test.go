@@ -100,7 +100,7 @@ func TestNotifyProgramGetsItsArgumentsAndNothingElse(t *testing.T) {
 		echo "stdin <$(cat)>" >>'DIR/out'
 		ls /proc/self/fd >'DIR/fds' 2>&1
 		echo "to the log"; echo "and this" >&2`, nil)
-	n.queue(change{state: "holder", term: 1 << 63})
+	n.queue(Change{State: "holder", Term: 1 << 63})
 	logged(t, log, `msg="notify program says" state=holder line="to the log"`, `line="and this"`, "msg=notified", "term=9223372036854775808")
 	got, _ := os.ReadFile(filepath.Join(dir, "out"))
 	want := "arg holder\narg shop\narg 9223372036854775808\n" +
@@ -119,11 +119,11 @@ func TestNotifyOneAfterTheOtherAndOnlyTheNewest(t *testing.T) {
 	if err := syscall.Mkfifo(gate, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	n.queue(change{state: "holder", term: 1})
+	n.queue(Change{State: "holder", Term: 1})
 	waitForFile(t, filepath.Join(dir, "out"))
-	n.queue(change{state: "standby", term: 2})
-	n.queue(change{state: "fault", term: 3})
-	n.queue(change{state: "standby", term: 4})
+	n.queue(Change{State: "standby", Term: 2})
+	n.queue(Change{State: "fault", Term: 3})
+	n.queue(Change{State: "standby", Term: 4})
 	open, err := os.OpenFile(gate, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -131,7 +131,7 @@ func TestNotifyOneAfterTheOtherAndOnlyTheNewest(t *testing.T) {
 	open.Close()
 	logged(t, log, `"done 4"`)
 	// What is told at the very end is run too.
-	n.queue(change{state: "fault", term: 5})
+	n.queue(Change{State: "fault", Term: 5})
 	stop()
 	got, _ := os.ReadFile(filepath.Join(dir, "out"))
 	if want := "begin holder 1\nend 1\nbegin standby 4\nend 4\nbegin fault 5\nend 5\n"; string(got) != want {
@@ -156,15 +156,15 @@ func TestNotifyProgramThatDoesNotEnd(t *testing.T) {
 	}
 	t.Run("is killed with its group", func(t *testing.T) {
 		n, dir, log, _ := notifying(t, script, func(n *Program) { n.limit = 500 * time.Millisecond })
-		n.queue(change{state: "holder", term: 1})
+		n.queue(Change{State: "holder", Term: 1})
 		logged(t, log, "level=ERROR", "ran for too long", "term=1")
 		killed(t, dir)
-		n.queue(change{state: "standby", term: 2})
+		n.queue(Change{State: "standby", Term: 2})
 		logged(t, log, "term=2")
 	})
 	t.Run("does not keep the process", func(t *testing.T) {
 		n, dir, log, stop := notifying(t, script, func(n *Program) { n.last = 50 * time.Millisecond })
-		n.queue(change{state: "holder", term: 1})
+		n.queue(Change{State: "holder", Term: 1})
 		logged(t, log, "line=begun") // the file is there before the number is in it
 		stop()
 		logged(t, log, "ran for too long")
@@ -172,7 +172,7 @@ func TestNotifyProgramThatDoesNotEnd(t *testing.T) {
 	})
 	t.Run("may leave something behind", func(t *testing.T) {
 		n, dir, log, _ := notifying(t, `sleep 600 & echo $! >'DIR/pid'`, nil)
-		n.queue(change{state: "holder", term: 1})
+		n.queue(Change{State: "holder", Term: 1})
 		logged(t, log, "msg=notified")
 		text, _ := os.ReadFile(filepath.Join(dir, "pid"))
 		pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
@@ -195,22 +195,22 @@ func running(pid int) bool {
 
 func TestNotifyProgramFails(t *testing.T) {
 	n, _, log, _ := notifying(t, `exit 3`, nil)
-	n.queue(change{state: "holder", term: 1})
+	n.queue(Change{State: "holder", Term: 1})
 	logged(t, log, "level=ERROR", `err="exit status 3"`)
 	os.Remove(n.file)
-	n.queue(change{state: "holder", term: 2})
+	n.queue(Change{State: "holder", Term: 2})
 	logged(t, log, "no such file or directory")
 }
 
 func TestNotifyProgramThatTalksTooMuch(t *testing.T) {
 	n, _, log, _ := notifying(t, `i=0; while [ $i -lt 500 ]; do echo "line $i"; i=$((i+1)); done`, nil)
-	n.queue(change{state: "holder", term: 1})
+	n.queue(Change{State: "holder", Term: 1})
 	text := logged(t, log, "msg=notified")
 	if got := strings.Count(text, "program says\""); got != notifyLines || !strings.Contains(text, "says more") {
 		t.Errorf("%d lines logged, want %d\n%s", got, notifyLines, text)
 	}
 	n, _, log, _ = notifying(t, `head -c 100000 /dev/zero | tr '\0' x; echo; printf last`, nil)
-	n.queue(change{state: "holder", term: 1})
+	n.queue(Change{State: "holder", Term: 1})
 	text = logged(t, log, "msg=notified", "line=last")
 	if want := "line=" + strings.Repeat("x", notifyLine) + "\n"; !strings.Contains(text, want) {
 		t.Errorf("a long line is not cut at %d bytes: log of %d bytes", notifyLine, len(text))
@@ -232,7 +232,7 @@ func TestNotifyProgramIsExpendable(t *testing.T) {
 	t.Cleanup(func() { _ = os.WriteFile(file, before, 0) })
 	// The shell may be quicker than the one that started it.
 	n, _, log, _ := notifying(t, `until [ "$(cat /proc/$$/oom_score_adj)" = 0 ]; do :; done; echo like any other`, nil)
-	n.queue(change{state: "holder", term: 1})
+	n.queue(Change{State: "holder", Term: 1})
 	logged(t, log, "like any other")
 }
 
@@ -284,9 +284,9 @@ func TestProgramForServersIsNotified(t *testing.T) {
 func TestHolderIsRepeatedOnceAfterARival(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New("/unused", "shop", "lb1", slog.New(slog.DiscardHandler))
-		want := func(step string, c change) {
+		want := func(step string, c Change) {
 			t.Helper()
-			var got change
+			var got Change
 			select {
 			case got = <-n.next:
 			default:
@@ -299,17 +299,17 @@ func TestHolderIsRepeatedOnceAfterARival(t *testing.T) {
 		before := time.Now()
 		time.Sleep(time.Second)
 		n.Follow("holder", 4, "")
-		want("the term begins", change{state: "holder", term: 4})
+		want("the term begins", Change{State: "holder", Term: 4})
 		n.Follow("holder", 4, "")
 		n.RepeatHolder(before)
-		want("the rival has held before", change{})
+		want("the rival has held before", Change{})
 		rival := time.Now()
 		n.RepeatHolder(rival)
-		want("the rival has held meanwhile", change{state: "holder", term: 4})
+		want("the rival has held meanwhile", Change{State: "holder", Term: 4})
 		n.RepeatHolder(rival)
-		want("the same rival", change{})
+		want("the same rival", Change{})
 		n.Follow("", 4, "")
 		n.RepeatHolder(time.Now())
-		want("this node is leaving", change{})
+		want("this node is leaving", Change{})
 	})
 }

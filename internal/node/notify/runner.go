@@ -11,7 +11,7 @@ import (
 
 // Limits on one run of a program.
 const (
-	notifyTime  = 30 * time.Second // to run
+	Timeout     = 30 * time.Second // to run
 	notifyLast  = 5 * time.Second  // to run when the process is about to end
 	notifyLines = 100              // of its output that are logged
 	notifyLine  = 512              // bytes of each of them
@@ -21,11 +21,11 @@ const (
 type runner struct {
 	file        string
 	log         *slog.Logger
-	limit, last time.Duration // notifyTime, notifyLast
+	limit, last time.Duration // Timeout, notifyLast
 }
 
 func newRunner(file string, log *slog.Logger) runner {
-	return runner{file: file, log: log, limit: notifyTime, last: notifyLast}
+	return runner{file: file, log: log, limit: Timeout, last: notifyLast}
 }
 
 // run runs the program once, and reports whether it succeeded. It is killed at the time limit, or

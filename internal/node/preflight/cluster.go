@@ -12,6 +12,7 @@ import (
 	"pen/internal/base/joined"
 	"pen/internal/config"
 	"pen/internal/host/program"
+	"pen/internal/node/runas"
 	"pen/internal/node/self"
 	"pen/internal/node/track"
 	"pen/vip"
@@ -36,9 +37,10 @@ func clusterProblems(s *subject) (all []config.Problem) {
 			all = append(all, config.Problem{Keyword: "cluster_key", Err: err, Warning: true})
 		}
 	}
-	if l.Notify != "" {
+	if l.Notify != "" && l.NotifyRunAs == "" {
 		addProblem("notify", CheckNotify(l.Notify))
 	}
+	all = append(all, runas.Check(l)...)
 	self, err := self.Of(l)
 	if err != nil {
 		addProblem("peers", err)

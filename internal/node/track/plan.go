@@ -20,6 +20,8 @@ import (
 // A Plan is what a Tracker checks, with all that must be read from this machine for it.
 type Plan struct {
 	config.Tracking
+	Runner program.Runner // of the programs; required with RunAs
+
 	checks   map[string]*health.Check // by Track.Check
 	password health.Password
 	env      []string
@@ -35,7 +37,7 @@ func NewPlan(l *config.Local, node string, before Plan) (p Plan, problems []conf
 			continue
 		}
 		c, err := health.ParseText(line.Check)
-		if err == nil && c.Program() != "" {
+		if err == nil && c.Program() != "" && p.RunAs == "" {
 			err = program.Check(c.Program())
 		}
 		if p.checks[line.Check] = c; err != nil {
@@ -82,7 +84,7 @@ func readPassword(name string) (health.Password, error) {
 // health returns how the monitor is to run a check.
 func (p Plan) health(line config.Track, down bool) health.Plan {
 	s := &health.Server{
-		Address: line.Address, Host: p.Host, Args: line.Args, Env: p.env, UDP: true, // which a dns check then uses
+		Address: line.Address, Host: p.Host, Args: line.Args, Env: p.env, Runner: p.Runner, UDP: true, // which a dns check then uses
 		Login: health.Login{User: p.User, Password: p.password, Hint: "see track_user and track_password_file"},
 	}
 	socket := strings.HasPrefix(line.Address, "/")

@@ -134,7 +134,7 @@ func (s *Service) followRole(serving bool) {
 	for slot := range cfg.allSlots() {
 		v := slot.server
 		v.sync.mu.Lock()
-		announcedDown := v.sync.stateDown != 0 || (v.sync.stateFailedAt != 0 || v.sync.stateSilent != 0) && cfg.Blacklist > 0
+		announcedDown := v.sync.stateDown.Since != 0 || (v.sync.stateFailedAt != 0 || v.sync.stateSilent != 0) && cfg.Blacklist > 0
 		v.sync.resent = false
 		v.sync.mu.Unlock()
 		v.transitions.mu.Lock()

@@ -1,0 +1,73 @@
+//go:build linux
+
+package cluster
+
+import (
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"syscall"
+	"testing"
+
+	"pen/test/lab"
+	"pen/test/rig"
+)
+
+// The nodes track their own port, so none could become the holder unless standbys served it.
+func TestStandbysServeTheirOwnAddresses(t *testing.T) {
+	rig.Slow(t)
+	s := prepare(t, "track 443 https /", "track_timeout 10",
+		"service front", "listen *:443", "serve_standby", "http", "ssl_certificate "+rig.WriteFile(t, rig.Dir(t), "a.pem", string(rig.Certificate(t))), "route * back",
+		"service back", "http", "server 0 address 10.0.1.1 port 8443")
+	var listener net.Listener
+	must(t, s.ServerHost().Do(func() (err error) { listener, err = net.Listen("tcp", "10.0.1.1:8443"); return err }))
+	server := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
+	go server.Serve(listener)
+	defer server.Close()
+	must(t, s.Start(s.Nodes...))
+	s.well(t)
+
+	transport := &http.Transport{DialContext: s.Dial, ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+	conns := map[*lab.Node]*http.ClientConn{}
+	connect := func(n *lab.Node) {
+		var err error
+		rig.Eventually(3*rig.Patience, func() bool {
+			conns[n], err = transport.NewClientConn(t.Context(), "https", netip.AddrPortFrom(n.Addr, 443).String())
+			return err == nil
+		})
+		must(t, err)
+		conn := conns[n]
+		t.Cleanup(func() { conn.Close() })
+	}
+	serves := func(when string, nodes ...*lab.Node) {
+		t.Helper()
+		for _, n := range nodes {
+			response, err := (&http.Client{Transport: conns[n], Timeout: rig.Patience}).Get(fmt.Sprintf("https://%s/", n.Addr))
+			if err != nil || response.StatusCode != http.StatusOK || response.ProtoMajor != 2 {
+				t.Fatalf("%s, %s: got %v, %v", when, n.Name, response, err)
+			}
+			io.Copy(io.Discard, response.Body)
+			response.Body.Close()
+		}
+	}
+	for _, n := range s.Nodes {
+		connect(n)
+	}
+	serves("at first", s.Nodes...)
+	last := s.others(s.holder(t))[0]
+	s.moveTo(last)
+	s.ask(t, last, "reload")
+	serves("after a transfer and a reload", s.Nodes...)
+	for _, n := range s.others(last) {
+		s.Pen(n).Signal(syscall.SIGKILL)
+	}
+	s.awaitOwners(0, nil)
+	serves("without a quorum", last)
+	s.stopNode(last)
+	must(t, s.Start(last))
+	connect(last)
+	serves("after a start without a quorum", last)
+}
