@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -70,26 +71,33 @@ func (s *setup) crowd(ctx context.Context, size int, p *contestant) (sample, err
 }
 
 // tenfold finds the number of clients that gives the highest rate, and tries ten times as many.
+// The peak's rate is measured anew, before and after the overload: the highest of several noisy
+// samples is too high, and a shared machine changes its speed.
 func (s *setup) tenfold(ctx context.Context, c loadCase, clients []int, p *contestant) (sample, error) {
-	peak := sample{}
-	for _, c.Conns = range clients {
-		got, err := s.measure(ctx, c, p)
-		if err != nil {
-			return nil, err
+	ratesOf := func(clients ...int) (rates []float64, err error) {
+		for _, c.Conns = range clients {
+			job := c.job(s)
+			if c.Conns > slices.Max(peakClients) {
+				job.Warm += time.Second // a SYN that found the backlog full is repeated then
+			}
+			got, err := s.measureOn(ctx, c.request(p), job)
+			if err != nil {
+				return nil, fmt.Errorf("%d clients: %w", c.Conns, err)
+			}
+			rates = append(rates, got[rate])
 		}
-		if got[rate] > peak[rate] {
-			peak = sample{rate: got[rate], atPeak: float64(c.Conns)}
-		}
+		return rates, nil
 	}
-	c.Conns = 10 * int(peak[atPeak])
-	job := c.job(s)
-	job.Warm += time.Second // a SYN that found the backlog full is repeated then
-	got, err := s.measureOn(ctx, c.request(p), job)
+	rates, err := ratesOf(clients...)
 	if err != nil {
-		return nil, fmt.Errorf("%d clients: %w", c.Conns, err)
+		return nil, err
 	}
-	peak[retained] = got[rate] / peak[rate]
-	return peak, nil
+	best := clients[slices.Index(rates, slices.Max(rates))]
+	if rates, err = ratesOf(best, 10*best, best); err != nil {
+		return nil, err
+	}
+	peak := (rates[0] + rates[2]) / 2
+	return sample{rate: peak, atPeak: float64(best), retained: rates[1] / peak}, nil
 }
 
 // stall has readers of HTTP/2 stop in a proxy with a limit on its memory, and then sends other
