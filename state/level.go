@@ -67,7 +67,8 @@ func requiredLevelOf(o Op) Level {
 	switch o := o.(type) {
 	case Set:
 		switch {
-		case len(o.Value.text) > MaxText, o.Option == OptTLSCertificate && strings.Contains(o.Value.text, PathSeparator):
+		case len(o.Value.text) > MaxText, o.Option == OptTLSCertificate && strings.Contains(o.Value.text, PathSeparator),
+			o.Option == OptForwarded && o.Value == Int(int(ForwardedOff)):
 			return 5
 		case o.Option == OptOnDown && o.Value == Int(int(OnDownReset)), o.Option == OptHealth && o.Value == Text("redis primary"):
 			return 4

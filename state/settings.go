@@ -209,6 +209,7 @@ const (
 	ForwardedRemove Forwarded = iota // both are replaced
 	ForwardedAppend                  // the client's address is appended; the protocol stays
 	ForwardedKeep                    // both stay, and nothing is appended
+	ForwardedOff                     // both stay, and missing ones are not added; from level 5 on
 )
 
 // ClientCertificate says whether clients must present a certificate.

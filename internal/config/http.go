@@ -20,6 +20,7 @@ var httpKeywords = []Keyword{
 		details: []string{
 			"remove: they are replaced by the client's real address and protocol", "append: the address is appended to the list, and the protocol is kept",
 			"keep: they pass unchanged, as in the original; use this only for trusted clients",
+			"off: they pass unchanged, and pen does not add them where they are missing",
 		},
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			return enumOps(s, state.OptForwarded, forwardings), nil

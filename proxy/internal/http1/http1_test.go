@@ -51,11 +51,16 @@ func TestForwardedHeadersFollowTheMode(t *testing.T) {
 		state.ForwardedRemove: "GET / HTTP/1.1\r\nHost: a\r\nA: b\r\n" + ours + "\r\n",
 		state.ForwardedAppend: "GET / HTTP/1.1\r\nHost: a\r\nA: b\r\nx-forwarded-proto: https\r\nX-Forwarded-For: 1.1.1.1, 2.2.2.2, 192.0.2.7\r\n\r\n",
 		state.ForwardedKeep:   sent,
+		state.ForwardedOff:    sent,
 	} {
 		got, err := outcome(mode, sent, 4096)
 		if err != FaultNone || got != want {
 			t.Errorf("mode %d: got\n%s%v, want\n%s", mode, got, err, want)
 		}
+	}
+	const bare = "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
+	if got, err := outcome(state.ForwardedOff, bare, 4096); err != FaultNone || got != bare {
+		t.Errorf("off: got\n%s%v, want\n%s", got, err, bare)
 	}
 	for _, mode := range []state.Forwarded{state.ForwardedRemove, state.ForwardedAppend, state.ForwardedKeep} {
 		got, err := outcome(mode, "PURGE /a%20b?c=d HTTP/1.0\r\n\r\n", 4096)

@@ -27,12 +27,12 @@ func (h *Rewriter) keepsField(field fieldLine, seen *seenFields) bool {
 	case forField:
 		seen.forwardedFor = true
 		seen.clients = seen.clients || h.Mode == state.ForwardedAppend && len(field.value) > 0
-		return h.Mode == state.ForwardedKeep
+		return h.Mode == state.ForwardedKeep || h.Mode == state.ForwardedOff
 	case protoField:
 		seen.proto = true
 		return h.Mode != state.ForwardedRemove
 	case forVariant, protoVariant:
-		return h.Mode == state.ForwardedKeep
+		return h.Mode == state.ForwardedKeep || h.Mode == state.ForwardedOff
 	}
 	return true
 }
@@ -40,6 +40,9 @@ func (h *Rewriter) keepsField(field fieldLine, seen *seenFields) bool {
 // appendForwarded appends X-Forwarded-Proto and X-Forwarded-For. fields are the request's own
 // header lines; addresses kept from them precede the client's.
 func (h *Rewriter) appendForwarded(out, fields []byte, seen *seenFields) []byte {
+	if h.Mode == state.ForwardedOff {
+		return out
+	}
 	if h.Mode == state.ForwardedRemove || !seen.proto {
 		out = append(out, forwardedProto+": http"...)
 		if h.Secure {
