@@ -270,6 +270,12 @@ func (h *haproxy) checkTiming(c *check, back *proxy, b backendServer) {
 	c.timeout = c.interval // as in haproxy without `timeout check`
 	if from := back.get("timeout check"); from != nil {
 		c.timeout = seconds(from, from.arg(2))
+		if c.words[0] == "tcp" { // `timeout check` begins after the connect
+			c.timeout = c.interval
+			if connect := back.set["timeout connect"]; connect != nil {
+				c.timeout = min(c.timeout, seconds(connect, connect.arg(2)))
+			}
+		}
 	}
 	for _, pair := range []struct {
 		text string

@@ -26,6 +26,9 @@ func (p *proxy) discover(b *backendServer, template bool) bool {
 	case template && regular && !literal && !b.isPath():
 		b.discovered = true
 	}
+	if b.family == "ipv6" && !b.discovered && !literal {
+		p.h.notes.add(missing, b.at, "resolve-prefer", "pen uses a name's IPv4 address if it has one: `discover` has `family ipv6`")
+	}
 	b.resolved = !b.discovered && (b.resolved || template)
 	return true
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// haproxy treats X-Forwarded-For and X-Forwarded-Proto separately, by any rule. pen has three modes
+// haproxy treats X-Forwarded-For and X-Forwarded-Proto separately, by any rule. pen has one mode
 // for both together. The mode follows from what happens to X-Forwarded-For, and each rule that the
 // mode does not carry out is a warning.
 
@@ -26,7 +26,7 @@ func (h *haproxy) forwarded(s *service, p, back *proxy) {
 		rules = slices.Concat(rules, back.forwardedRules)
 	}
 	mode, from := h.forwardedMode(option, rules)
-	replacesProto := false
+	replacesProto, byHeader := false, 0
 	for _, r := range rules {
 		h.markTranslated(r.from.at)
 		if from = cmp.Or(from, r.from); r.name != forwardedProto {
@@ -35,9 +35,12 @@ func (h *haproxy) forwarded(s *service, p, back *proxy) {
 		isRule := func(other headerRule) bool { return other.from == r.from }
 		switch {
 		case slices.ContainsFunc(p.headers, isRule), slices.ContainsFunc(back.headers, isRule): // `header` does it
+			byHeader++
 			replacesProto = true
 		case !p.isTrueProtocol(r):
 			h.notes.add(missing, r.from.at, r.from.subject(4), "pen sends the protocol by which the client came: `header request set X-Forwarded-Proto` sends another, without a condition")
+		case r.action == "add" && mode != "remove":
+			h.notes.add(missing, r.from.at, r.from.subject(3), "pen adds this header only if the client has sent none: `header request set X-Forwarded-Proto $scheme` replaces the client's")
 		case r.action == "add":
 		case mode == "":
 			mode, replacesProto = "remove", true
@@ -48,7 +51,7 @@ func (h *haproxy) forwarded(s *service, p, back *proxy) {
 			replacesProto = true
 		}
 	}
-	if from == nil {
+	if from == nil || mode == "" && len(rules) == byHeader {
 		return
 	}
 	if mode == "remove" && !replacesProto {

@@ -11,7 +11,8 @@ import (
 
 // globalWords are the words of the section global.
 var globalWords = merged(
-	kept("log", "ca-base", "crt-base", "ssl-default-bind-ciphers", "ssl-default-bind-options", "ssl-server-verify", "hard-stop-after", "maxconn"),
+	map[string]treatment{"log": {translate: (*proxy).logTarget}},
+	kept("ca-base", "crt-base", "ssl-default-bind-ciphers", "ssl-default-bind-options", "ssl-server-verify", "hard-stop-after", "maxconn"),
 	unneeded("`conn_max` limits the connections of a service; without it the limit follows from the memory and open files of the node",
 		"ulimit-n", "maxsslconn", "fd-hard-limit", "maxpipes"),
 	unneeded(byUnit, "daemon", "user", "group", "uid", "gid", "chroot", "pidfile", "master-worker", "mworker-max-reloads", "setcap", "unix-bind", "wait-on-reload", "grace"),

@@ -133,7 +133,7 @@ func TestRoutesRedirectsAndTLS(t *testing.T) {
 	const own = "listen l; bind :81; server s 10.0.0.3:443 ssl "
 	lost := []string{"!\nroute", "danger: use_backend"}
 	for _, c := range []translation{
-		{"name", "use_backend b if { hdr(Host) -i A.org c.org }", []string{"route a.org b\nroute c.org b\nroute * a\n", "http_forwarded keep", "!warning"}},
+		{"name", "use_backend b if { hdr(Host) -i A.org c.org }", []string{"route a.org b\nroute c.org b\nroute * a\n", "http_forwarded off", "!warning"}},
 		{"name and path", "acl n hdr_end(host) .a.org; use_backend b if n { path_beg /x/ } || { path -m beg /y/ }", []string{"route */y/* b\nroute *.a.org/x/* b\n", "!warning"}},
 		{"part of a word", "use_backend b if { path_beg /x }", []string{"route */x* b", "!warning"}},
 		{"unopened TLS", "mode tcp; use_backend b if { req.ssl_sni -i a.org }", []string{"route a.org b", "!\nhttp\n"}},

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -152,9 +153,16 @@ func (h *haproxy) clientLog(to *setup) {
 			to.head = append(to.head, line{s.at, []string{"foreground"}}, line{s.at, []string{"access_log", "stderr"}})
 			continue
 		}
-		if host, _, _ := splitAddress(target); !strings.HasPrefix(host, "/") && !strings.HasPrefix(host, "127.") && host != "localhost" && host != "::1" {
-			h.notes.add(missing, s.at, s.subject(2), "pen writes to the syslog of this machine: let that forward the lines")
-		}
 		to.head = append(to.head, line{s.at, []string{"access_log", "syslog"}})
 	}
 }
+
+// logTarget keeps a `log` line. Of several the last counts, but each on another machine is a loss.
+func (p *proxy) logTarget(s *statement) {
+	p.keep(s)
+	if host, _, _ := splitAddress(s.arg(1)); !localLog.MatchString(host) {
+		p.h.notes.add(missing, s.at, s.subject(2), "pen writes to the syslog of this machine: let that forward the lines")
+	}
+}
+
+var localLog = regexp.MustCompile(`^(/|127\.|fd@|(global|stdout|stderr|localhost|::1)$)`)

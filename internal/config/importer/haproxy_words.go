@@ -72,7 +72,7 @@ func settingName(s *statement) string {
 // proxyWords are the words of defaults, frontend, backend and listen; the more exact row of two
 // words counts.
 var proxyWords = merged(
-	kept("mode", "balance", "maxconn", "backlog", "source", "default_backend", "stick-table", "log", "cookie", "http-reuse", "disabled", "hash-type", "retry-on",
+	kept("mode", "balance", "maxconn", "backlog", "source", "default_backend", "stick-table", "cookie", "http-reuse", "disabled", "hash-type", "retry-on",
 		"timeout connect", "timeout client", "timeout server", "timeout tunnel", "timeout check", "timeout queue",
 		"stick on", "stick match", "stick store-request",
 		"option forwardfor", "option httpchk", "option allbackups",
@@ -83,6 +83,7 @@ var proxyWords = merged(
 		"server":          {translate: (*proxy).addServer},
 		"server-template": {translate: (*proxy).addServer},
 		"default-server":  {translate: func(p *proxy, s *statement) { p.defaultServers = append(p.defaultServers, s) }},
+		"log":             {translate: (*proxy).logTarget},
 		"monitor-uri":     {translate: (*proxy).addRule},
 		"acl":             {translate: func(p *proxy, s *statement) { p.lists[s.arg(1)] = append(p.lists[s.arg(1)], s) }},
 		"use_backend":     {translate: (*proxy).addRule},

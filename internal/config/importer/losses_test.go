@@ -53,7 +53,7 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"client's address", "server b 10.0.0.2:80 source 0.0.0.0 usesrc clientip", []string{"transparent\n"}},
 		{"another address", "source 0.0.0.0 usesrc 10.9.9.9", []string{"!transparent\n", "warning: usesrc"}},
 		{"FastCGI", "server b 10.0.0.2:9000 proto fcgi", []string{"danger: proto"}},
-		{"log elsewhere", "log 10.0.0.9:514 local0", []string{"warning: log 10.0.0.9:514"}},
+		{"log elsewhere", "log 10.0.0.9:514 local0; log /dev/log local0", []string{"warning: log 10.0.0.9:514"}},
 		{"log here", "log 127.0.0.1:514 local0", []string{"access_log syslog", "!warning"}},
 		{"the only backend", "frontend f; bind :81; use_backend web if { src 10.0.0.0/8 }", []string{"acl f permit 10.0.0.0/8\n", "listen 81\nclient_acl f\n"}},
 		{"listen with a backend", "default_backend other; backend other; server o 10.0.0.7:80", []string{"address 10.0.0.7", "!address 10.0.0.1"}},

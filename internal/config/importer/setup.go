@@ -129,7 +129,7 @@ func (s *service) answersItself() bool { return s.hasKeyword("redirect") || s.ha
 func (s *service) readRequests() {
 	if !s.hasKeyword("http") {
 		s.say(s.at, "http")
-		s.say(s.at, "http_forwarded", "keep")
+		s.say(s.at, "http_forwarded", "off")
 	}
 }
 
