@@ -187,12 +187,15 @@ func writeTop(w io.Writer, n, before *facts.Node, now time.Time) {
 		fmt.Fprintln(t, "  SERVER\tNAME\tADDRESS\tSTATE\tCONN\t"+columns+"\tSENT\tRECEIVED")
 		for j := range s.Servers {
 			v := &s.Servers[j]
-			figures := firstByte(v)
+			condition, figures := v.Text, firstByte(v)
+			if v.Backup {
+				condition += " (backup)"
+			}
 			if s.Requests != nil {
 				rate, errors, took := requestFigures(v.Requests)
 				figures = rate + "\t" + errors + "\t" + took
 			}
-			fmt.Fprintf(t, "  %d\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", v.Number, cmp.Or(v.Name, "-"), cmp.Or(v.Address, "-"), v.Text, v.Connections, figures, size(v.Sent), size(v.Received))
+			fmt.Fprintf(t, "  %d\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", v.Number, cmp.Or(v.Name, "-"), cmp.Or(v.Address, "-"), condition, v.Connections, figures, size(v.Sent), size(v.Received))
 		}
 		_ = t.Flush() // into memory
 	}

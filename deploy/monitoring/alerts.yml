@@ -6,14 +6,14 @@ groups:
   - name: pen
     rules:
       - alert: PenOutage
-        expr: max by (job, cluster, kind, member, service, server) (pen_problem{level="critical", kind!~"no_holder|no_quorum|node_down|file|not_replicated|forced_changes|disk|certificates|no_server|checks_ignored|emergency_only|service_full|server_down|server_errors"})
+        expr: max by (job, cluster, kind, member, service, server) (pen_problem{level="critical", kind!~"no_holder|no_quorum|node_down|file|not_replicated|forced_changes|disk|certificates|no_server|checks_ignored|emergency_only|service_full|server_down|server_errors|clients_refused"})
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "clients are not served: {{ $labels.kind }}{{ with $labels.member }} on {{ . }}{{ end }}{{ with $labels.service }} in service {{ . }}{{ end }}{{ with $labels.server }}, server {{ . }}{{ end }}"
           description: "penctl doctor shows the details and the fix."
       - alert: PenProblem
-        expr: max by (job, cluster, kind, member, service, server) (pen_problem{level="warning", kind!~"no_holder|no_quorum|node_down|file|not_replicated|forced_changes|disk|certificates|no_server|checks_ignored|emergency_only|service_full|server_down|server_errors"})
+        expr: max by (job, cluster, kind, member, service, server) (pen_problem{level="warning", kind!~"no_holder|no_quorum|node_down|file|not_replicated|forced_changes|disk|certificates|no_server|checks_ignored|emergency_only|service_full|server_down|server_errors|clients_refused"})
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -117,9 +117,14 @@ func TestTheStatusFollowsWhatClientsGet(t *testing.T) {
 	visit()
 	listedEverywhere(t, d, web, facts.FixedResponse, facts.Critical, "not served: respond answers with 503")
 	d.ask("no respond")
+	d.ask("maintenance")
+	visit()
+	contains(t, "facts", d.ask("facts"), `"text":"in maintenance"`, `"state":"open"`, `"level":"ok"`)
+	d.ask("no maintenance")
 	contains(t, "facts", d.ask("facts"), `"text":"served"`)
 	visit()
 	listedEverywhere(t, d, web, facts.RequestsFail, facts.Critical, "not served: 100 % of the latest requests failed")
+	contains(t, "client", d.ask("client 127.0.0.9"), " service_status not_served:_100_%")
 }
 
 func TestRefusingNearlyAllClientsIsAWarning(t *testing.T) {
@@ -129,6 +134,10 @@ func TestRefusingNearlyAllClientsIsAWarning(t *testing.T) {
 		_, _ = rig.Fetch("127.0.0.2:0", d.block.Listen())
 	}
 	listedEverywhere(t, d, web, facts.ClientsRefused, facts.Warning, "100 % of the latest clients were refused")
+	for _, command := range []string{"acl 2 deny 192.0.2.1", "acl 2 permit 192.0.2.1", "client_acl 2"} {
+		d.ask(command)
+	}
+	listedEverywhere(t, d, web, facts.AllDenied, facts.Critical, "not served: client_acl denies every client")
 }
 
 func TestASlowServerIsAProblemWithAHistory(t *testing.T) {

@@ -75,6 +75,9 @@ func (h *Handler) writeClient(w *bufio.Writer, s *state.Service, address netip.A
 		h.writeRefusal(w, s, address, &found)
 	}
 	h.writeSpeed(w, s, found.Server)
+	if f := h.serviceFacts(s); found.Refusal == "" && (f.Maintenance != "" || f.ErrorShare >= nearlyAll || len(uncertifiedNames(&f)) > 0) {
+		fmt.Fprintf(w, " service_status %s", oneWord(f.Text))
+	}
 	fmt.Fprintln(w)
 	for _, c := range found.Conns {
 		fmt.Fprintf(w, "connection %d service %s server %s state %s%s\n", c.Slot, s.Name, slotText(c.Server), connText(&c), waitText(&c))

@@ -49,6 +49,8 @@ func clientProblem(s *facts.Service) (p facts.Problem, found bool) {
 // addSettingFacts adds the settings that decide what the clients of s get.
 func addSettingFacts(f *facts.Service, v *state.View, s *state.Service) {
 	f.Responds, f.Routes = int(s.HTTP.Respond), map[string]string{}
+	f.DeniesAll = (s.HasServers() || len(s.Routes) > 0) && s.Abuse == nil && v.DeniesAll(s.ClientACL)
+	f.Maintenance = maintenanceText(v, s)
 	for pattern, route := range s.Routes {
 		f.Routes[pattern] = route.To
 	}
@@ -62,6 +64,26 @@ func addSettingFacts(f *facts.Service, v *state.View, s *state.Service) {
 	default:
 		f.Scheme = f.Protocol
 	}
+}
+
+// maintenanceText returns facts.Service.Maintenance. A service without a listener is also in
+// maintenance if all that route to it are.
+func maintenanceText(v *state.View, s *state.Service) string {
+	m := s.HTTP.Maintenance
+	if !m.On && s.Listen.Text == "" {
+		for _, entry := range entriesOf(v, s) {
+			if m = entry.HTTP.Maintenance; !m.On {
+				break
+			}
+		}
+	}
+	switch {
+	case !m.On:
+		return ""
+	case m.Except.None():
+		return "in maintenance"
+	}
+	return fmt.Sprintf("in maintenance, except for access list %v", m.Except)
 }
 
 // The two series of a service in Handler.outcomeWindow.
@@ -79,7 +101,7 @@ func (h *Handler) outcomes(s *state.Service, figures *proxy.ServiceStats) (reque
 	clients.Total = figures.Accepted + requests.Total
 	for reason, n := range figures.Refused {
 		switch reason {
-		case "banned", "maintenance": // intended
+		case "banned": // intended
 		case "no_server", "all_down", "tls_certificate": // their own problems end with the repair
 		default:
 			clients.Errors += n

@@ -33,10 +33,12 @@ func servedText(f *facts.Service) string {
 
 // serversText says how far the servers and connection slots of a service can serve its clients.
 func serversText(f *facts.Service) string {
-	all, replicas := len(f.Servers), 0
+	all, replicas, backups := len(f.Servers), 0, 0
 	for i := range f.Servers {
-		if f.Servers[i].Condition.Replica {
+		if v := &f.Servers[i]; v.Condition.Replica {
 			replicas++
+		} else if v.Backup && v.Condition.GetsClients() {
+			backups++
 		}
 	}
 	switch {
@@ -56,8 +58,10 @@ func serversText(f *facts.Service) string {
 		return fmt.Sprintf("%snone of %d servers is available", notServed, all)
 	case f.State == "full":
 		return fmt.Sprintf("full: %d of %d connection slots are in use", f.Connections, f.Limit)
+	case backups > 0 && backups == f.Usable:
+		return "served only by backup servers"
 	case f.Usable+replicas < all:
-		return fmt.Sprintf("served by %d of %d servers", f.Usable, all)
+		return fmt.Sprintf("served by %d of %d servers", f.Usable-backups, all)
 	}
 	return "served"
 }
@@ -88,7 +92,10 @@ func serviceProblems(s *facts.Service) (all []facts.Problem) {
 		case failsRequests(v):
 			p.Kind, p.Text = facts.ServerErrors, fmt.Sprintf("server %s answered %.0f %% of %d requests in the last minute with 5xx, or not at all",
 				v.Label(), 100*v.Requests.ErrorShare, v.Requests.Recent)
-			p.Why, p.Fix = "it still gets clients, and they get errors", fmt.Sprintf("check the server's log; to take it out: penctl service %s server %d state leave", s.Name, v.Number)
+			p.Why, p.Fix = "it still gets clients, and they get errors", "check the server's log"
+			if s.Usable > 1 && s.ErrorShare < nearlyAll { // otherwise no better server is left
+				p.Fix += fmt.Sprintf("; to take it out: penctl service %s server %d state leave", s.Name, v.Number)
+			}
 		case v.Slow:
 			p.Kind, p.Text = facts.ServerSlow, fmt.Sprintf("server %s is slow: it responds after %s, the others typically after %s",
 				v.Label(), replies.Milliseconds(v.FirstByte), replies.Milliseconds(typicalFirstByte(s.Servers).Milliseconds()))

@@ -128,6 +128,11 @@ func TestProblemsOfAService(t *testing.T) {
 			},
 			text: "critical no valid certificate for a.test", want: []string{"critical certificates web: the certificate of a.test expired 0 s ago"},
 		},
+		{name: "a backup waits", service: serviceOf(isUp, isUp), change: func(s *facts.Service) { s.Servers[1].Backup = true }, text: "ok served"},
+		{
+			name: "a backup serves", service: serviceOf(isRefused, isUp), change: func(s *facts.Service) { s.Servers[1].Backup = true },
+			text: "warning served only by backup servers", want: []string{refused},
+		},
 		{name: "all slow", service: serviceOf(isUp, isUp), change: times(900, 1500), text: "ok served"},
 		{name: "slower, but fast enough", service: serviceOf(isUp, isUp), change: times(1, 80), text: "ok served"},
 	} {

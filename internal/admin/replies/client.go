@@ -37,6 +37,9 @@ func ClientText(s Object) (lines []string) {
 	if line := refusalText(s); line != "" {
 		say("%s", line)
 	}
+	if status, ok := s["service_status"].(string); ok {
+		say("status of the service: %s", strings.ReplaceAll(status, "_", " "))
+	}
 	if s["refused"] != nil {
 		say("was turned away %s: %s", Ago(s["refused"]), facts.RefusalText(Text(s["refused_why"])))
 	}

@@ -164,7 +164,7 @@ function headline(n) {
     return [`${s.name}: ${said ? s.text : s.text.split(":")[0]}`, said]; // else the list has the reason
   }
   const warnings = n.problems.length ? ", with warnings" : "";
-  const refusing = n.problems.find((p) => p.kind === "clients_refused");
+  const refusing = n.problems.find((p) => p.kind === "clients_refused" || p.kind === "fixed_response");
   if (refusing) return [`${refusing.service}: ${refusing.text}`, refusing];
   const planned = n.services.filter((s) => s.maintenance);
   if (planned.length) return [(planned.length > 1 ? `${planned.length} of ${n.services.length} services are in maintenance` : `${planned[0].name}: ${planned[0].maintenance}`) + warnings];
@@ -250,8 +250,10 @@ function showRow(row, s) {
   tell(how.children[0], s.text);
   paint(how.children[0], "state " + serviceColour(s));
   showLabels(servers, s.servers.map((v) => {
-    const note = v.condition.replica ? "replica" : v.condition.state !== "up" ? v.condition.state : v.backup && "backup";
-    return [(v.name || v.address) + (note ? ": " + note : ""), serverColour(v)];
+    const { state, replica, unchecked } = v.condition;
+    const doubt = state === "up" && (v.requests?.error_share > 0.5 ? "errors" : v.slow ? "slow" : unchecked && "unchecked");
+    const note = doubt || (replica ? "replica" : state !== "up" ? state : v.backup && "backup");
+    return [(v.name || v.address) + (note ? ": " + note : ""), doubt ? "warn" : serverColour(v)];
   }), 8);
   tell(connections, count(s.connections));
   tell(requests, rate(s.requests?.per_second ?? null));
