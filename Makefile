@@ -8,7 +8,7 @@ SIMULATION = go test -vet=off -tags portable ./test/simulation
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
 
-.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench bench-busy bench-failover bench-connections bench-checks chaos chaos-topologies simulate soak clean
+.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench chaos chaos-topologies simulate soak clean
 
 build: ## the commands, in bin: static, stripped, reproducible
 	go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ ./cmd/...
@@ -74,20 +74,9 @@ peers: ## the programs that tests and benchmarks run beside ours (Debian; root)
 fuzz: ## every fuzz test for FUZZTIME
 	.ci/fuzz $(FUZZTIME)
 
-bench: build peers ## beside haproxy, the original pen and nginx; rewrites docs/benchmarks.md
-	go run ./bench -pen bin/pen -markdown docs/benchmarks.md
-
-bench-busy: build peers ## crowds, slow readers and TLS to the servers, beside haproxy (root); rewrites its part of docs/benchmarks.md
-	go run ./bench -busy -pen bin/pen -markdown docs/benchmarks.md
-
-bench-failover: build peers ## beside keepalived + haproxy, in network namespaces (root); rewrites its part of docs/benchmarks.md
-	go run ./bench/failover -bin bin -markdown docs/benchmarks.md
-
-bench-connections: build peers ## open connections in moves and failures (root); rewrites its part of docs/benchmarks.md
-	go run ./bench/failover -bin bin -moves 20 -survive 20 -markdown docs/benchmarks.md
-
-bench-checks: build peers ## health checks beside haproxy's; rewrites its part of docs/benchmarks.md
-	go run ./bench/checks -pen bin/pen -markdown docs/benchmarks.md
+bench: build peers ## beside haproxy, nginx and keepalived, in a quarter of an hour (root); writes docs/benchmarks.md
+	go build -trimpath -o bin/ ./bench ./bench/failover
+	go run ./bench/page
 
 FAULTS ?= 1000
 SEED ?= 0

@@ -9,7 +9,6 @@
 //	go run ./bench -rounds 1 -time 300ms            quick, to see that it works
 //	go run ./bench -baseline old/pen                has a change made pen slower?
 //	go run ./bench -busy                            other cases: crowds, slow readers, TLS to the servers
-//	go run ./bench -markdown docs/benchmarks.md     rewrite the measured part of a document
 //
 // A proxy that is not installed is left out, and the result says so.
 package main
@@ -20,7 +19,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"strings"
 	"time"
 
 	"pen/bench/internal/cli"
@@ -41,7 +39,6 @@ type options struct {
 	baseline string
 	cases    *regexp.Regexp
 	proxies  *regexp.Regexp
-	markdown string
 	busy     bool
 }
 
@@ -57,7 +54,6 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&cases, "run", "", "only the cases whose names match the regular expression")
 	flags.StringVar(&proxies, "proxies", "", "only the proxies whose names match the regular expression")
 	flags.BoolVar(&o.busy, "busy", false, "the cases of overload and of TLS to the servers, instead of the others")
-	flags.StringVar(&o.markdown, "markdown", "", "the document whose measured part is rewritten")
 	if err := cli.Parse(flags, args); err != nil {
 		return o, err
 	}
@@ -80,15 +76,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	section := measured
-	if o.busy {
-		section = measuredBusy
-	}
-	if o.markdown != "" {
-		if err := section.Check(o.markdown); err != nil {
-			return err
-		}
-	}
 	env, err := newEnvironment(args)
 	if err != nil {
 		return err
@@ -101,16 +88,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err := b.run(ctx); err != nil {
 		return err
 	}
-	report := b.report(env)
-	text := report.String()
-	if o.markdown != "" {
-		// Goals are for those who change pen: the document has the figures alone.
-		goals := report.goals()
-		if err := section.Rewrite(o.markdown, strings.Replace(text, goals, "", 1)); err != nil {
-			return err
-		}
-		text = goals
-	}
-	_, err = io.WriteString(stdout, text)
+	_, err = io.WriteString(stdout, b.report(env).String())
 	return err
 }

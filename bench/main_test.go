@@ -27,8 +27,8 @@ func TestOptions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := fmt.Sprint(o.rounds, o.time, o.program, o.cases, o.markdown)
-	if want := fmt.Sprint(1, 300*time.Millisecond, "bin/pen", "pp", ""); got != want {
+	got := fmt.Sprint(o.rounds, o.time, o.program, o.cases)
+	if want := fmt.Sprint(1, 300*time.Millisecond, "bin/pen", "pp"); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -1,22 +1,6 @@
 package main
 
-import (
-	"strings"
-
-	"pen/bench/internal/markdown"
-)
-
-// measured is the part of a document that -markdown rewrites.
-var measured = markdown.Section{
-	Begin: "<!-- begin: measured by go run ./bench -->",
-	End:   "<!-- end: measured -->",
-}
-
-// measuredBusy is the same with -busy.
-var measuredBusy = markdown.Section{
-	Begin: "<!-- begin: measured by go run ./bench -busy -->",
-	End:   "<!-- end: measured by go run ./bench -busy -->",
-}
+import "strings"
 
 // table is a Markdown table. Its columns hold figures, but for the first, unless
 // it is all words.

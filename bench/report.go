@@ -22,7 +22,7 @@ type reported struct {
 	*results
 }
 
-// String is the measured part of the document, in Markdown.
+// String is the report, in Markdown.
 func (r reported) String() string {
 	var b strings.Builder
 	sections := []func() string{

@@ -5,7 +5,6 @@
 //
 //	go run ./bench/checks                                 everything, printed; five minutes
 //	go run ./bench/checks -rounds 2                       quick
-//	go run ./bench/checks -markdown docs/benchmarks.md    rewrite the measured part of a document
 package main
 
 import (
@@ -22,10 +21,9 @@ func main() { cli.Main("checks", run) }
 
 // options are the flags.
 type options struct {
-	rounds   int
-	busy     time.Duration
-	pen      string
-	markdown string
+	rounds int
+	busy   time.Duration
+	pen    string
 }
 
 func parseOptions(args []string, stderr io.Writer) (options, error) {
@@ -35,7 +33,6 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.IntVar(&o.rounds, "rounds", 20, "how often a server hangs and comes back")
 	flags.DurationVar(&o.busy, "time", 10*time.Second, "for how long the CPU time of a thousand checks a second is counted; 0: not at all")
 	flags.StringVar(&o.pen, "pen", "bin/pen", "the pen to measure")
-	flags.StringVar(&o.markdown, "markdown", "", "the document whose measured part is rewritten")
 	if err := cli.Parse(flags, args); err != nil {
 		return o, err
 	}
@@ -50,11 +47,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if o.markdown != "" {
-		if err := measured.Check(o.markdown); err != nil {
-			return err
-		}
-	}
 	r := results{args: args, options: o}
 	if r.contenders, err = contenders(o.pen); err != nil {
 		return err
@@ -64,9 +56,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 	if err := r.spend(ctx, stderr); err != nil {
 		return err
-	}
-	if o.markdown != "" {
-		return measured.Rewrite(o.markdown, r.String())
 	}
 	_, err = io.WriteString(stdout, r.String())
 	return err

@@ -10,15 +10,7 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"pen/bench/internal/markdown"
 )
-
-// measured is the part of a document that -markdown rewrites.
-var measured = markdown.Section{
-	Begin: "<!-- begin: measured by go run ./bench/checks -->",
-	End:   "<!-- end: measured by go run ./bench/checks -->",
-}
 
 // results are all that was measured.
 type results struct {
@@ -57,7 +49,7 @@ func (r *results) String() string {
 	for _, c := range r.contenders {
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", c.name, middle(c.cpu), most(c.waits[1]), most(c.waits[0]))
 	}
-	return markdown.Wrap(b.String())
+	return b.String()
 }
 
 // most are the median of some times and what all but one of a hundred keep below, in microseconds.

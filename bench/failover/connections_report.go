@@ -7,20 +7,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"pen/bench/internal/markdown"
-)
-
-// The parts of a document that -markdown rewrites with the figures of -moves and -survive.
-var (
-	movesSection = markdown.Section{
-		Begin: "<!-- begin: measured by go run ./bench/failover -moves -->",
-		End:   "<!-- end: measured by go run ./bench/failover -moves -->",
-	}
-	surviveSection = markdown.Section{
-		Begin: "<!-- begin: measured by go run ./bench/failover -survive -->",
-		End:   "<!-- end: measured by go run ./bench/failover -survive -->",
-	}
 )
 
 // row is a scenario with the result of one contender.
@@ -42,19 +28,15 @@ func (r *results) rows(of []scenario) (all []row) {
 	return all
 }
 
-func (r *results) connectionParts() (all []part) {
+// connections is the report on -moves and -survive.
+func (r *results) connections() (text string) {
 	if rows := r.rows(moveScenarios()); len(rows) > 0 {
-		goals := goalTable(rows, moveGoals)
-		all = append(all, part{movesSection, heading("-moves", rows) + moveTables(rows) + soundness(rows) + goals, goals})
+		text += heading("-moves", rows) + moveTables(rows) + soundness(rows) + goalTable(rows, moveGoals) + "\n"
 	}
-	var text, goals string
 	if rows := r.rows(surviveScenarios()); len(rows) > 0 {
-		text, goals = heading("-survive", rows)+surviveTable(rows)+soundness(rows), goalTable(rows, surviveGoals)
+		text += heading("-survive", rows) + surviveTable(rows) + soundness(rows) + goalTable(rows, surviveGoals)
 	}
-	if text += r.Tables.String(); text != "" {
-		all = append(all, part{surviveSection, text + goals, goals})
-	}
-	return all
+	return text + r.Tables.String()
 }
 
 // sum adds a figure of all rounds.

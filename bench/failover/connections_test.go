@@ -3,7 +3,6 @@
 package main
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -82,46 +81,29 @@ func TestConnectionsReport(t *testing.T) {
 			{Long: outcome{Intact: 1000, Median: 220 * milli, Longest: 400 * milli}, Gap: 210 * milli},
 		}},
 	}}
-	dir := t.TempDir()
-	saved, document := filepath.Join(dir, "results"), filepath.Join(dir, "document")
-	untouched := measured.Begin + "\nof another run\n" + measured.End + "\n"
-	text := untouched + strings.Join([]string{movesSection.Begin, movesSection.End, surviveSection.Begin, surviveSection.End, ""}, "\n")
+	saved := filepath.Join(t.TempDir(), "results")
 	if err := r.write(saved); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(document, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	var printed strings.Builder
-	if err := run(t.Context(), []string{"-rounds", "0", "-results", saved, "-markdown", document}, &printed, t.Output()); err != nil {
+	if err := run(t.Context(), []string{"-rounds", "0", "-results", saved}, &printed, t.Output()); err != nil {
 		t.Fatal(err)
 	}
-	written, _ := os.ReadFile(document)
-	for got, wanted := range map[string][]string{
-		string(written): {
-			untouched,
-			"| move | pen | 2 | 1999 of 2000 | 15 / 40 | 600 of 600 | 0 / 9 | 7 / 8 |\n| move | " + peer + " | 1 | 0 of 1000 |  | 9 of 10 |",
-			"| upgrade | pen | 1 | 5 of 5 | 6 of 7 |",
-			"| frozen | pen | 1 | 1000 of 1000 | 210 / 210 | 220 / 220 | 400 / 400 |",
-			"2.0 GB were compared, and 1 connections had a wrong byte",
-		},
-		printed.String(): {
-			"| open connections that broke | <= 0 | 1 | **no** |",
-			"| new connections that failed | <= 0 | 0 | yes |",
-			"| requests that failed in an upgrade | <= 0 | 1 | **no** |",
-			"| longest stall in the median round, ms | <= 20 | 15 | yes |",
-			"| median stall beyond the takeover, median round, ms | <= 30 | 10 | yes |",
-			"| longest stall beyond the takeover, median round, ms | <= 30 | 190 | **no** |",
-		},
+	for _, want := range []string{
+		"| move | pen | 2 | 1999 of 2000 | 15 / 40 | 600 of 600 | 0 / 9 | 7 / 8 |\n| move | " + peer + " | 1 | 0 of 1000 |  | 9 of 10 |",
+		"| upgrade | pen | 1 | 5 of 5 | 6 of 7 |",
+		"| frozen | pen | 1 | 1000 of 1000 | 210 / 210 | 220 / 220 | 400 / 400 |",
+		"2.0 GB were compared, and 1 connections had a wrong byte",
+		"| open connections that broke | <= 0 | 1 | **no** |",
+		"| new connections that failed | <= 0 | 0 | yes |",
+		"| requests that failed in an upgrade | <= 0 | 1 | **no** |",
+		"| longest stall in the median round, ms | <= 20 | 15 | yes |",
+		"| median stall beyond the takeover, median round, ms | <= 30 | 10 | yes |",
+		"| longest stall beyond the takeover, median round, ms | <= 30 | 190 | **no** |",
 	} {
-		for _, want := range wanted {
-			if !strings.Contains(got, want) {
-				t.Errorf("no %q in:\n%s", want, got)
-			}
+		if !strings.Contains(printed.String(), want) {
+			t.Errorf("no %q in:\n%s", want, &printed)
 		}
-	}
-	if strings.Contains(string(written), "goal") {
-		t.Errorf("the document has goals:\n%s", written)
 	}
 }
 

@@ -134,7 +134,7 @@ func processors() float64 {
 	return float64(strings.Count(string(text), "\ncpu"))
 }
 
-// String is the section of the document; empty if nothing was measured.
+// String is the section of the report; empty if nothing was measured.
 func (r *loaded) String() string {
 	if r == nil {
 		return ""

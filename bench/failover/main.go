@@ -7,7 +7,6 @@
 //	go run ./bench/failover                                  everything, printed; three quarters of an hour
 //	go run ./bench/failover -run 'killed|power' -rounds 3    some faults only, and quick
 //	go run ./bench/failover -contenders keepalived           some contenders only
-//	go run ./bench/failover -markdown docs/benchmarks.md     rewrite the measured part of a document
 //	go run ./bench/failover -pair 20                         two nodes with `timing fast`, also with packet loss
 //
 // What belongs together can be measured in several runs, which keep their
@@ -20,7 +19,7 @@
 //	go run ./bench/failover -results FILE -track 8           a tracked check fails; by ARP and by BGP
 //	go run ./bench/failover -results FILE -moves 20          open connections in planned moves and an upgrade
 //	go run ./bench/failover -results FILE -survive 20        open connections in failures, with `survive`
-//	go run ./bench/failover -results FILE -rounds 0 -markdown docs/benchmarks.md
+//	go run ./bench/failover -results FILE -rounds 0          print what is there
 //
 // It needs root. A contender that is not installed is left out, and the result
 // says so.
@@ -34,7 +33,6 @@ import (
 	"io"
 	"os"
 	"regexp"
-	"strings"
 	"time"
 
 	"pen/bench/internal/cli"
@@ -53,7 +51,6 @@ type options struct {
 	bin        string
 	faults     *regexp.Regexp
 	contenders *regexp.Regexp
-	markdown   string
 	results    string
 	load       time.Duration
 	newcomers  time.Duration
@@ -72,7 +69,6 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&o.bin, "bin", "bin", "the directory with the pen and the penctl to measure")
 	flags.StringVar(&faults, "run", "", "only the faults whose names match the regular expression")
 	flags.StringVar(&contenders, "contenders", "", "only the contenders whose names match the regular expression")
-	flags.StringVar(&o.markdown, "markdown", "", "the document whose measured part is rewritten")
 	flags.StringVar(&o.results, "results", "", "the file with the figures of earlier runs, which gets those of this one")
 	flags.DurationVar(&o.load, "load", 0, "instead of faults: for so long keep all cores busy with traffic through the holder, and count elections")
 	flags.DurationVar(&o.newcomers, "newcomers", 0, "instead of faults: for so long replicate 50,000 new clients a second, and measure connections beside")
@@ -108,11 +104,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if o.pair > 0 {
 		return measurePairs(ctx, o, stdout, stderr)
 	}
-	if o.markdown != "" {
-		if err := errors.Join(measured.Check(o.markdown), movesSection.Check(o.markdown), surviveSection.Check(o.markdown)); err != nil {
-			return err
-		}
-	}
 	r, err := readResults(o.results)
 	if err != nil {
 		return err
@@ -126,19 +117,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range r.parts() {
-		if o.markdown != "" {
-			// Goals are for those who change pen: the document has the figures alone.
-			if err := p.section.Rewrite(o.markdown, strings.Replace(p.text, p.goals, "", 1)); err != nil {
-				return err
-			}
-			p.text = p.goals
-		}
-		if _, err := io.WriteString(stdout, p.text); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err = io.WriteString(stdout, r.String()+r.connections())
+	return err
 }
 
 // fill does what was asked for.

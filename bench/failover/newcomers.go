@@ -311,7 +311,7 @@ func (r *newcomers) cost() float64 {
 	return (r.Through.growth() - r.Past.growth()) / r.Through.Alone
 }
 
-// String is the section of the document; empty if nothing was measured.
+// String is the section of the report; empty if nothing was measured.
 func (r *newcomers) String() string {
 	if r == nil {
 		return ""

@@ -11,33 +11,13 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"pen/bench/internal/markdown"
 )
 
-// measured is the part of a document that -markdown rewrites.
-var measured = markdown.Section{
-	Begin: "<!-- begin: measured by go run ./bench/failover -->",
-	End:   "<!-- end: measured by go run ./bench/failover -->",
-}
-
-// part is the text of one section of the document, which includes its goals.
-type part struct {
-	section     markdown.Section
-	text, goals string
-}
-
-// parts are the sections for which there are figures.
-func (r *results) parts() (all []part) {
-	if len(r.Samples) > 0 || len(r.Tracked) > 0 || r.Load != nil || r.New != nil {
-		text := r.String() // chooses the faults
-		all = append(all, part{measured, text, r.goals()})
-	}
-	return append(all, r.connectionParts()...)
-}
-
-// String is the measured part of the document, in Markdown.
+// String is the report on takeovers, in Markdown; empty if none were measured.
 func (r *results) String() string {
+	if len(r.Samples) == 0 && len(r.Tracked) == 0 && r.Load == nil && r.New == nil {
+		return ""
+	}
 	var b strings.Builder
 	r.choose()
 	fmt.Fprintf(&b, "Measured on %s by `go run ./bench/failover`: each fault %s times for each contender.\nMachine: %s. "+
@@ -195,8 +175,7 @@ func (r *results) remarks() string {
 			late = max(late, s.Late)
 		}
 	}
-	notes = append(notes, fmt.Sprintf("The observers come round every 2 and 5 ms: a gap of less than about 8 ms is their own pace. "+
-		"They themselves did not run for at most %.0f ms.", ms(late)))
+	notes = append(notes, fmt.Sprintf("Gaps under 8 ms are below the measurement's resolution. The observers paused for at most %.0f ms.", ms(late)))
 	var counts []string
 	for _, c := range r.contenders {
 		counts = append(counts, fmt.Sprintf("%s %d", c.Name, r.Retaken[c.Name]))

@@ -109,7 +109,7 @@ func TestReport(t *testing.T) {
 		"each fault 1 to 2 times",
 		"pen 2, keepalived 1s + haproxy 0",
 		"1 rounds of pen count although",
-		"did not run for at most 3 ms",
+		"paused for at most 3 ms",
 		"- something else",
 		"| elections | 0 | 1 | **no** |",
 		"busy for 97 % of the time, with 100 requests a second",

@@ -199,7 +199,7 @@ func mapMemory() (bytes int64) {
 	return bytes
 }
 
-// String is the section of the document; empty if nothing was measured.
+// String is the section of the report; empty if nothing was measured.
 func (t tables) String() string {
 	if len(t) == 0 {
 		return ""

@@ -195,7 +195,7 @@ func failCheck(ctx context.Context, l *lab.Lab, c programs) (time.Duration, erro
 	return answered.Sub(time.Unix(0, nanos)), errors.Join(err, os.Remove(down))
 }
 
-// String is the section of the document; empty if nothing was measured.
+// String is the section of the report; empty if nothing was measured.
 func (t tracked) String() string {
 	if len(t) == 0 {
 		return ""

@@ -1,4 +1,4 @@
-package markdown
+package main
 
 import (
 	"strings"
@@ -15,7 +15,7 @@ func TestWrap(t *testing.T) {
 		{"table", "| " + long + " | one |", "| " + long + " | one |"},
 		{"heading", "# " + long + " one", "# " + long + " one"},
 	} {
-		if got := Wrap(c.text); got != c.want {
+		if got := wrap(c.text); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}

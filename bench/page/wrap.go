@@ -1,6 +1,4 @@
-// Package markdown puts the reports of the benchmarks into the manual, fitted to its width.
-// It knows what they consist of: paragraphs, flat lists, headings and tables.
-package markdown
+package main
 
 import (
 	"regexp"
@@ -13,8 +11,8 @@ const width = 100
 // word includes the blanks of a code span, so that a command stays on one line.
 var word = regexp.MustCompile("(?:`[^`]*`|\\S)+")
 
-// Wrap breaks the lines of prose that are longer than 100 characters.
-func Wrap(text string) string {
+// wrap breaks the lines of prose that are longer than 100 characters.
+func wrap(text string) string {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		if !fits(line) && line[0] != '|' && line[0] != '#' {
