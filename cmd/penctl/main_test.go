@@ -58,6 +58,8 @@ var answers = map[string]string{
 	"server 5":              "5 addr 10.0.0.5 port 80 conn 7 state up\nfigures of b, which holds the address\n",
 	"server 6 state ready":  "",
 	"server 6":              "6 addr 10.0.0.6 port 80 conn 0 state failed since 1 why a_standby,_not_the_primary\n",
+	"server 7 state ready":  "",
+	"server 7":              "7 addr 10.0.0.7 port 80 conn 0 state failed since 1 why a_standby,_not_the_primary check pending\n",
 	"server 2":              "2 addr 10.0.0.2 port 80 conn 0 max 0\nfigures of a, which stands by; b holds the address\n",
 	"server 3":              "3 addr 10.0.0.3 port 80 conn 0 max 0\nfigures of b, which holds the address\n",
 	"service mail server 0": "0 addr 10.0.0.1 port 80 conn 0 max 0 hard 0 weight 0 prio 0 sx 0 rx 0 state up\n",

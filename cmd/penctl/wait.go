@@ -104,10 +104,10 @@ func connectionsLeft(server object) progress {
 	return progress{left == 0, fmt.Sprintf("%d connections left", left), object{"connections": left}}
 }
 
-// serverHealth is done when the server is up and checked, or is a healthy replica.
+// serverHealth is done when the server has been checked, and is up or a healthy replica.
 func serverHealth(server object) progress {
 	c := conditionOf(server)
-	healthy := c.GetsClients() && !c.Unchecked || c.Replica
+	healthy := (c.GetsClients() || c.Replica) && !c.Unchecked
 	return progress{healthy, c.Text(time.Now()), object{"healthy": healthy, "state": c.State, "connections": count(server["conn"])}}
 }
 

@@ -34,14 +34,15 @@ func (l *serverLines) conditionOf(i int) facts.Condition {
 		return c
 	}
 	if f.Down.Since != 0 {
-		return facts.Condition{State: "failed", Seconds: l.secondsSince(f.Down.Since), Why: oneWord(f.Down.Reason), Replica: health.WrongRole(f.Down.Reason)}
+		replica := health.WrongRole(f.Down.Reason)
+		return facts.Condition{State: "failed", Seconds: l.secondsSince(f.Down.Since), Why: oneWord(f.Down.Reason), Replica: replica, Unchecked: replica && f.Unchecked}
 	}
 	mark := f.FailedAt
 	switch {
 	case mark != 0 && (f.Skipped || l.probed):
 	case f.Silent.Since != 0:
 		return facts.Condition{State: "silent", Seconds: l.secondsSince(f.Silent.Since), Why: oneWord(f.Silent.Reason)}
-	case f.Unchecked:
+	case f.Unchecked, i >= len(l.figures) && l.Health.Check != "":
 		return facts.Condition{State: "up", Unchecked: true}
 	case f.Share > 0 && f.Share < 100:
 		return facts.Condition{State: "up", Share: f.Share}

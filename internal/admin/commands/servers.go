@@ -132,10 +132,11 @@ func (l *serverLines) condition(i int) string {
 		if c.Why != "" || c.State == "silent" {
 			text += " why " + c.Why
 		}
-	case c.Unchecked:
-		text += " check pending"
 	case c.Share > 0:
 		text += fmt.Sprintf(" share %d", c.Share)
+	}
+	if c.Unchecked {
+		text += " check pending"
 	}
 	if c.By != "" {
 		text += " by " + c.By

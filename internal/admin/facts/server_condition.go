@@ -19,7 +19,7 @@ type Condition struct {
 	// Replica says that a failed server is a healthy database replica, where the check asks for the
 	// primary.
 	Replica bool `json:"replica,omitempty"`
-	// Unchecked says that a server that is up has yet to pass its first health check.
+	// Unchecked says that a server that is up, or a replica, was not checked since it entered service.
 	Unchecked bool `json:"unchecked,omitempty"`
 }
 
@@ -33,6 +33,9 @@ var failureReasons = map[string]string{
 
 // Text formats the condition for people. Times are shown in now's time zone.
 func (c Condition) Text(now time.Time) string {
+	if c.Unchecked {
+		return "waiting for its first check"
+	}
 	if c.Replica {
 		return "healthy replica"
 	}
@@ -64,9 +67,6 @@ func (c Condition) Text(now time.Time) string {
 		}
 		return "not used: " + c.Why
 	case "up":
-		if c.Unchecked {
-			return "waiting for its first check"
-		}
 		if c.Share > 0 {
 			return fmt.Sprintf("up, slow start at %d %%", c.Share)
 		}

@@ -46,7 +46,7 @@ func (h *Monitor) Update() {
 			v := cfg.slots[i].server
 			watched := serves && cfg.check != nil && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint
 			if v.watched.Swap(watched) && h.opts.CheckOnStandby && !h.opts.Serving() {
-				v.forgetOwnVerdict()
+				v.forgetOwnVerdict(cfg)
 			}
 			if !watched && !cfg.checksRole {
 				v.firstCheck.Store(nil)
@@ -248,9 +248,12 @@ func (v *Server) clearDown() bool {
 
 // forgetOwnVerdict returns to the replicated verdict when this node stops serving. It may have been
 // the only node that had lost the server, and no new view need follow that would correct it.
-func (v *Server) forgetOwnVerdict() {
+func (v *Server) forgetOwnVerdict(cfg *serviceConfig) {
 	v.sync.mu.Lock()
 	defer v.sync.mu.Unlock()
+	if cfg.checksRole && v.down.Load() != nil && v.sync.stateDown.Since == 0 { // it may be a replica by now
+		v.firstCheck.Store(&firstCheck{after: time.Now()})
+	}
 	if v.sync.stateHasHealth {
 		v.updateDown(v.sync.stateDown, markOrigin{})
 	}

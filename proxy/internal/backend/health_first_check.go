@@ -68,6 +68,12 @@ func (s *Service) noteFirstCheck(v *Server, r health.Result) {
 	}
 }
 
+// needsCheck reports whether the server is unchecked, or will be when it enters service. The state
+// is ahead of Configure, and a report in between must not call the server healthy.
+func (cfg *serviceConfig) needsCheck(slot *serverSlot, now state.Time) bool {
+	return cfg.check != nil && (slot.server.isUnchecked() || slot.server.isTakenOut(now) || !cfg.isChecked(slot))
+}
+
 // hasUnknownRole reports whether v must get no client because it may be a replica.
 func (cfg *serviceConfig) hasUnknownRole(v *Server) bool { return cfg.checksRole && v.isUnchecked() }
 

@@ -95,3 +95,28 @@ func TestAFormerHolderForgetsVerdictsThatWereNotReplicated(t *testing.T) {
 		}
 	})
 }
+
+func TestAForgottenVerdictLeavesTheRoleUnknown(t *testing.T) {
+	withMonitor(t, func(_ *testing.T, m *monitored) {
+		m.monitor.opts.CheckOnStandby = true
+		m.set(state.OptHealth, state.Text("redis primary"))
+		m.result.Store(&errRefused)
+		m.after(time.Minute, "down true")
+		m.serving.Store(false)
+		m.after(time.Minute, "down true")
+		m.serving.Store(true)
+		m.queued(clientN(1))
+	})
+}
+
+func TestDiscoveredServersRelieveABackupAfterTheirFirstPass(t *testing.T) {
+	withMonitor(t, func(_ *testing.T, m *monitored) {
+		m.backup(0, state.BackupOn, 0)
+		m.set(state.OptHealth, state.Text("tcp"))
+		found := state.Target{Discovery: "a.test", Slot: 1, Address: state.Address{Host: "a.test", IP: clientN(9)}, Port: 80, Weight: 1, Since: m.now}
+		m.apply(state.SetLevel{Level: 5}, state.SetDiscovery{Discovery: state.Discovery{Name: "a.test", Port: 80, First: 1, Last: 2}}, state.SetTarget{Target: found})
+		m.visits("10.0.0.1", "A")
+		m.after(time.Second, "")
+		m.visits("10.0.0.1", "B")
+	})
+}

@@ -19,7 +19,7 @@ type ServerStats struct {
 	Down     state.Down // since when it fails its health checks, and why
 	Silent   state.Down // since when it accepts but does not respond, and why
 	OutUntil state.Time // an operator has taken it out until then; 0: none has
-	Skipped  bool       // clients skip it now, for any reason but its rank
+	Skipped  bool       // clients skip it now, because it has failed or is taken out
 	Share    int        // percent of its share of new clients that it gets; less than 100 while it is starting slowly
 	Checks   uint64     // health checks and retrier probes by this node
 	WentDown uint64     // times that it went down while this node was serving
@@ -82,6 +82,7 @@ func (s *Service) ServerStats() []ServerStats {
 	for i := range cfg.slots {
 		s.notePresence(cfg, cfg.slots[i].server, now)
 		stats[i] = cfg.stats(&cfg.slots[i], now)
+		stats[i].Unchecked = cfg.needsCheck(&cfg.slots[i], now) && s.transitionHook.serves()
 	}
 	return stats
 }
@@ -100,8 +101,7 @@ func (s *Service) SpecialStats() (emergency, abuse ServerStats) {
 
 func (cfg *serviceConfig) stats(slot *serverSlot, now state.Time) ServerStats {
 	st := slot.server.stats()
-	st.Skipped = cfg.isUnavailable(slot.server, now) || cfg.isSilent(slot.server)
-	st.Unchecked = cfg.check != nil && (slot.server.isUnchecked() || slot.server.isTakenOut(now) || !cfg.isChecked(slot))
+	st.Skipped = slot.server.isTakenOut(now) || cfg.hasFailed(slot.server, now) || cfg.isSilent(slot.server)
 	st.Share = cfg.sharePercent(slot.server, now)
 	return st
 }
