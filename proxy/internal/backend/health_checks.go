@@ -45,7 +45,7 @@ func (h *Monitor) Update() {
 		for i := range cfg.slots {
 			v := cfg.slots[i].server
 			watched := serves && cfg.check != nil && cfg.isChecked(&cfg.slots[i]) && v.operatorState() != state.Maint
-			if v.watched.Swap(watched) && h.opts.CheckOnStandby && !h.opts.Serving() {
+			if v.watched.Swap(watched) && h.opts.CheckOnStandby && !h.serves(s) {
 				v.forgetOwnVerdict(cfg)
 			}
 			if !watched && !cfg.checksRole {
