@@ -120,6 +120,10 @@ func (k *Keyword) scope() (notes []string) {
 		notes = append(notes, noteTellsValue)
 	}
 	switch {
+	case k.fileOnly && k.Reloaded:
+		notes = append(notes, "at the start, and at a reload")
+	case k.fileOnly:
+		notes = append(notes, "only at the start")
 	case k.Reloaded:
 		notes = append(notes, "at the start, also as --"+dashed(k.Name)+", and at a reload")
 	case k.StartOnly:

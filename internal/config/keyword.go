@@ -105,6 +105,7 @@ type Keyword struct {
 	details  []string                                     // the forms and arguments, for `help`; see also noteFiles
 
 	isCommand bool // listed in penctl(1) instead of pen.conf(5)
+	fileOnly  bool // refused on the command line, so help names no option
 }
 
 // Keywords are all words, by name.

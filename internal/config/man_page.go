@@ -130,9 +130,9 @@ func sortedLetters() []option {
 }
 
 // literals are the case-sensitive words that a note on k may begin with: those of its usage, and
-// two that notes name though the usage does not.
+// those that notes name though the usage does not.
 func (k *Keyword) literals() []string {
-	return append(lowerWord.FindAllString(strings.Join(k.usages(), " "), -1), "auto", "listen")
+	return append(lowerWord.FindAllString(strings.Join(k.usages(), " "), -1), "auto", "backup", "listen")
 }
 
 var lowerWord = regexp.MustCompile(`[a-z][a-z0-9_]*`)

@@ -10,7 +10,7 @@ import (
 // runAsKeyword builds a keyword that names the user of some programs.
 func runAsKeyword(name, programs string, field func(*Local) *string) Keyword {
 	return asClusterKeyword(Keyword{
-		Name: name, Args: []Arg{{Name: "USER", Type: TypeText}},
+		Name: name, Args: []Arg{{Name: "USER", Type: TypeText}}, fileOnly: true,
 		Help: "user, such as root, that runs " + programs + " [the user of pen]",
 		details: []string{
 			"on Linux; pen must be started as root, or under systemd with the drop-in /usr/share/pen/run-as.conf",

@@ -119,7 +119,7 @@ func TestManualHasEveryClusterSeries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	logged := map[string]bool{"pen_cluster_moves_total": true} // a row of counters
+	logged := map[string]bool{"pen_cluster_addresses": true} // which addClusterMetrics adds
 	for _, name := range regexp.MustCompile(`pen_cluster_[a-z_]+`).FindAllString(string(guide), -1) {
 		if families[name] == nil && !logged[name] {
 			t.Errorf("reference.md has %s, which is not there", name)
