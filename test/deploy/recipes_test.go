@@ -194,9 +194,8 @@ func TestRecipeForSurvivingSessions(t *testing.T) {
 	s := newRecipeSite(t, "PostgreSQL sessions that survive a failure", "setpriv", bin+"/postgres", bin+"/psql")
 	s.unit = readUnit(t, "pen.service", "survive.conf")
 	s.startPostgres(bin, "host all postgres 10.0.1.10/32 trust\nhost postgres lb 10.0.1.0/24 scram-sha-256")
-	for _, m := range s.nodes {
-		s.shell(fmt.Sprintf("echo secret | install -m 0640 -g %d /dev/stdin %s", nobody, m.at("etc/postgres.password")))
-	}
+	s.shell(fmt.Sprintf("echo secret | install -m 0640 -g %d /dev/stdin password", nobody))
+	s.rewrite("postgres.password", s.Dir+"/password") // the path must be the same on all nodes
 	s.startWithoutWarnings()
 
 	psql := []string{bin + "/psql", "-XAt", "-h", "10.0.0.10", "-U", "postgres", "-c", "SELECT host(inet_server_addr()), pg_backend_pid()"}
