@@ -6,7 +6,7 @@
 // do, and that no configuration change affects an established connection. A change of listeners
 // opens the new ones before it closes the old ones. On standby the proxy keeps its listeners open
 // without accepting, so that taking over is quick and cannot fail; when it stops serving, it resets
-// every connection.
+// every connection. `serve_standby` exempts clients from both, see Mode.
 //
 // A connection is accepted, let in (admission.go), perhaps routed to another service (route.go),
 // and given a server (package backend). If the connect fails the server is marked and the next one

@@ -33,19 +33,15 @@ func DropInAdvice(l *config.Local) string {
 	if len(needed(l)) == 0 || os.Getenv(socketVariable) != "" || os.Geteuid() == 0 || l.User != "" {
 		return ""
 	}
-	return dropInAdvice(l)
-}
-
-func dropInAdvice(l *config.Local) string {
 	return "restart pen as root with `user`, or under systemd: " + config.DropInAdvice(l, "run-as.conf")
 }
 
 // A Client is pen's side of the helper. It starts one when it needs one, as long as it can: through
 // systemd, or while this process is root. Its methods are safe for concurrent use.
 type Client struct {
-	file, advice string
-	inUse        atomic.Pointer[[]uint64]
-	changed      wait.Signal
+	file    string
+	inUse   atomic.Pointer[[]uint64]
+	changed wait.Signal
 
 	mu     sync.Mutex // guards what follows; held while connecting, which does not block
 	conn   *connection
@@ -54,7 +50,7 @@ type Client struct {
 
 // New returns a Client for the programs of l. It starts nothing.
 func New(l *config.Local) *Client {
-	c := &Client{file: filepath.Clean(l.File), advice: dropInAdvice(l), changed: wait.NewSignal()}
+	c := &Client{file: filepath.Clean(l.File), changed: wait.NewSignal()}
 	c.Use(l)
 	return c
 }
@@ -157,7 +153,7 @@ func (c *Client) connect() (_ *connection, err error) {
 	case c.conn != nil:
 		return nil, fmt.Errorf("%w: restart pen", errEnded)
 	default:
-		return nil, errors.New("there is no helper process: " + c.advice)
+		return nil, errors.New("no helper process: restart pen as root, or with the systemd drop-in run-as.conf")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("start the helper process: %w", err)
