@@ -39,6 +39,11 @@ func (p *Proxy) CanKeepTLS(sv *state.Service) bool {
 // CertificateFiles returns the files that a service's ssl_certificate stands for on this machine.
 func CertificateFiles(sv *state.Service) []string { return certs.Files(&sv.TLS) }
 
+// CertificateAndKeyFiles is CertificateFiles with the key files beside them, but not that of ssl_key.
+func CertificateAndKeyFiles(sv *state.Service) []string {
+	return append(certs.Files(&sv.TLS), certs.KeyFiles(&sv.TLS)...)
+}
+
 // currentCerts returns the certificates that the service has now, or nil. The caller holds mu.
 func (p *Proxy) currentCerts(sv *state.Service) *certs.Store {
 	if f := p.frontend(sv.Name); f != nil {

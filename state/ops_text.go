@@ -21,6 +21,9 @@ func (o RemoveService) String() string { return "no service " + quoteText(o.Serv
 
 func (o Set) String() string {
 	text := o.Option.String() + " " + o.Option.format(o.Value)
+	if o.Option == OptMaintenance && o.Value.text == "" {
+		text = "maintenance off"
+	}
 	if o.Option.Global() {
 		return text
 	}

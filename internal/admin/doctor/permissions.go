@@ -48,7 +48,7 @@ func unreadableFiles(m *machine) (all []facts.Problem, err error) {
 		if errors.Is(err, fs.ErrPermission) {
 			all = append(all, facts.Problem{
 				Text: fmt.Sprintf("pen can no longer read %s", name), Why: what + " takes effect only after a restart",
-				Fix: fmt.Sprintf("chgrp %d %s && chmod g+r %[2]s", os.Getegid(), name),
+				Fix: fmt.Sprintf("chgrp %d %s && chmod g+rX %[2]s", os.Getegid(), name),
 			})
 		}
 	}
@@ -58,7 +58,7 @@ func unreadableFiles(m *machine) (all []facts.Problem, err error) {
 	}
 	tryOpen(m.local.Tokens, "a new or removed token")
 	for _, s := range m.view.Services {
-		for _, name := range proxy.CertificateFiles(s) {
+		for _, name := range proxy.CertificateAndKeyFiles(s) {
 			tryOpen(name, "a renewed certificate")
 		}
 		tryOpen(s.TLS.Key, "a renewed certificate")

@@ -74,7 +74,11 @@ func unreadableByServiceUser(l *config.Local, v *state.View) (all []config.Probl
 	}
 	addProblem := func(service, word, name string) {
 		if name != "" && who.Denied(name) != "" {
-			err := fmt.Errorf("the service runs as user %s, who can not read %s: chown root:%[1]s %[2]s && chmod 0640 %[2]s", serviceUser, name)
+			mode := "0640"
+			if info, err := os.Stat(name); err == nil && info.IsDir() {
+				mode = "0750"
+			}
+			err := fmt.Errorf("the service runs as user %s, who can not read %s: chown root:%[1]s %[2]s && chmod %[3]s %[2]s", serviceUser, name, mode)
 			all = append(all, config.Problem{Service: service, Keyword: word, Err: err, Warning: true})
 		}
 	}
@@ -82,7 +86,7 @@ func unreadableByServiceUser(l *config.Local, v *state.View) (all []config.Probl
 	addProblem("", "cluster_key", l.ClusterKey)
 	addProblem("", state.OptACMECAFile.String(), v.Global.ACME.CAFile)
 	for _, s := range v.Services {
-		addProblem(s.Name, state.OptTLSCertificate.String(), who.Denied(proxy.CertificateFiles(s)...))
+		addProblem(s.Name, state.OptTLSCertificate.String(), who.Denied(proxy.CertificateAndKeyFiles(s)...))
 		addProblem(s.Name, state.OptServerTLSCAFile.String(), s.ServerTLS.CAFile)
 		addProblem(s.Name, state.OptErrorPage.String(), s.HTTP.ErrorPage)
 		if s.TLS.Key != s.TLS.Certificate {

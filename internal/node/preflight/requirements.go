@@ -125,7 +125,7 @@ func unreadableCertificates(l *config.Local, who *privileges.User, s *state.Serv
 	for _, f := range []struct {
 		state.Option
 		name string
-	}{{state.OptTLSCertificate, who.Denied(proxy.CertificateFiles(s)...)}, {state.OptTLSKey, s.TLS.Key}, {state.OptTLSCAFile, s.TLS.CAFile}} {
+	}{{state.OptTLSCertificate, who.Denied(proxy.CertificateAndKeyFiles(s)...)}, {state.OptTLSKey, s.TLS.Key}, {state.OptTLSCAFile, s.TLS.CAFile}} {
 		if who.Denied(f.name) != "" {
 			err := fmt.Errorf("%v: user %s can not read %s: when it is renewed, that counts after a restart only", f.Option, l.User, f.name)
 			all = append(all, config.Problem{Service: s.Name, Keyword: f.String(), Err: err, Warning: true})

@@ -40,6 +40,17 @@ func Files(settings *state.TLS) (all []string) {
 	return all
 }
 
+// KeyFiles returns the key files that lie beside those certificates.
+func KeyFiles(settings *state.TLS) (names []string) {
+	all, _ := listSources(settings, nil)
+	for _, src := range all {
+		if name := src.keyFile(nil); src.key == "" && name != src.certificate {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // listSources returns the files of each certificate of ssl_certificate, as far as it can despite an
 // error. known may be nil.
 func listSources(settings *state.TLS, known *certIndex) (all []sources, err error) {
