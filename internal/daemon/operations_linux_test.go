@@ -203,7 +203,7 @@ var commandRows = []commandRow{
 		before: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir / acme a.test", do: "certificates renew a.test",
 		ask: "certificates", want: "a.test service default state missing",
 	},
-	{before: "acl 3 deny 10.0.0.1 / acl 3 deny 10.0.0.2", do: "acl 3 remove 10.0.0.1", check: entries(3, 1), forced: true, except: newLevel},
+	{before: "acl 3 deny 10.0.0.1 / acl 3 deny 10.0.0.2", do: "acl 3 remove 10.0.0.1", check: entries(3, 1), forced: true, notHere: mixed},
 	{do: "ban 192.0.2.1 5", ask: "client 192.0.2.1", want: "refusal banned", forced: true, except: newLevel},
 	{before: "ban 2001:db8::/64", do: "unban 2001:db8::/64", ask: "client 2001:db8::1", want: "refusal no", forced: true, notHere: mixed},
 	{before: "ban 192.0.2.2 / timeout 9", do: "revert", ask: "bans", want: "192.0.2.2 left forever", forced: true, notHere: mixed},
