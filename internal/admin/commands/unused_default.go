@@ -52,7 +52,7 @@ func entriesOf(v *state.View, s *state.Service) (all []*state.Service) {
 // executeAmong carries out a request that would go to the unused default.
 func (h *Handler) executeAmong(ctx context.Context, r request, named []*state.Service) error {
 	switch name := r.name(); {
-	case name == "client", name == "connections", name == "counters": // they cover all by themselves
+	case name == "client", name == "connections", name == "counters", name == "recent": // they cover all by themselves
 		return h.executeIn(ctx, r)
 	case name == "server" && state.CheckServerName(r.arg(0)) == nil:
 		s, err := serviceOfServer(named, r)
@@ -60,7 +60,7 @@ func (h *Handler) executeAmong(ctx context.Context, r request, named []*state.Se
 			return replyError(r.w, err)
 		}
 		return h.executeIn(ctx, r.in(s))
-	case name == "servers", name == "recent":
+	case name == "servers":
 		return h.queryEach(ctx, r, named, "%[2]s service %[1]s\n")
 	case len(named) == 1 && (r.AsksValue() || r.Keyword.Kind == config.KindRead && name != "close" || name == "server" && r.IsServerQuery()):
 		return h.executeIn(ctx, r.in(named[0]))
