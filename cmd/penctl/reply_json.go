@@ -57,7 +57,8 @@ func toJSON(words []string, reply string) any {
 	if json.Valid([]byte(reply)) && strings.HasPrefix(reply, "{") {
 		return json.RawMessage(strings.TrimSuffix(reply, "\n"))
 	}
-	if i := strings.Index(reply, replies.UnusedDefault); i >= 0 {
+	// These warnings follow a value, which must keep its key.
+	if i := strings.Index(reply, "warning: "); i >= 0 && (strings.HasSuffix(word, "_acl") || strings.Contains(reply, replies.UnusedDefault)) {
 		if o, ok := toJSON(words, reply[:i]).(object); ok {
 			o["warning"] = strings.TrimSpace(strings.TrimPrefix(reply[i:], "warning:"))
 			return o
