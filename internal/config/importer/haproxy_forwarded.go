@@ -12,11 +12,13 @@ import (
 const (
 	forwardedFor   = "x-forwarded-for"
 	forwardedProto = "x-forwarded-proto"
+
+	addedTwice = "haproxy sends the client's address twice, and pen once: check servers that count the entries"
 )
 
 // forwarded tells servers the clients' addresses in HTTP. Behind routes it is called with the same
-// service for each backend.
-func (h *haproxy) forwarded(s *service, p, back *proxy) {
+// service for each backend. It reports whether the sections ask for a mode.
+func (h *haproxy) forwarded(s *service, p, back *proxy) bool {
 	var rules []headerRule
 	option := back.get("option forwardfor")
 	if p.http() {
@@ -52,10 +54,10 @@ func (h *haproxy) forwarded(s *service, p, back *proxy) {
 		}
 	}
 	if from == nil || mode == "" && len(rules) == byHeader {
-		return
+		return false
 	}
 	if mode == "remove" && !replacesProto {
-		h.notes.add(needless, from.at, "X-Forwarded-For", "`http_forwarded remove` replaces the client's X-Forwarded-Proto, too")
+		h.notes.add(missing, from.at, "X-Forwarded-For", "`http_forwarded remove` replaces the client's X-Forwarded-Proto, too")
 	}
 	switch mode, other := cmp.Or(mode, "keep"), s.value("http_forwarded"); other {
 	case "":
@@ -65,6 +67,7 @@ func (h *haproxy) forwarded(s *service, p, back *proxy) {
 	default:
 		h.notes.add(missing, from.at, from.subject(3), "all routes of a service have one `http_forwarded`, here "+other+": this backend needs "+mode)
 	}
+	return true
 }
 
 // forwardedMode is the word of http_forwarded for what happens to X-Forwarded-For, and the line that
@@ -81,12 +84,17 @@ func (h *haproxy) forwardedMode(option *statement, rules []headerRule) (mode str
 			removed, added = r.from, nil
 		case r.action == "set":
 			removed, added = r.from, r.from
+		case added != nil:
+			h.notes.add(missing, r.from.at, r.from.subject(3), addedTwice)
 		default:
 			added = r.from
 		}
 	}
 	has := func(text string) bool {
 		return option != nil && slices.ContainsFunc(option.words, func(w word) bool { return w.text == text })
+	}
+	if option != nil && added != nil && !has("if-none") && !has("header") {
+		h.notes.add(missing, added.at, added.subject(3), addedTwice)
 	}
 	if has("except") {
 		h.notes.add(missing, option.at, "option forwardfor except", "pen adds the address of every client: `http_forwarded keep` adds none where the header is there, whoever sent it")

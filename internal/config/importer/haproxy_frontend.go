@@ -79,7 +79,7 @@ func (h *haproxy) serve(to *setup, p *proxy) {
 		}
 		f.reportInexact(l)
 		h.requestLog(s, p)
-		if s.hasKeyword("ssl_alpn") && p.reads { // else servers would get HTTP/2
+		if p.reads {
 			s.readRequests()
 		}
 		if to.serve(s, "bind "+l.listen, h.notes) && len(s.servers) > 0 {
@@ -155,12 +155,16 @@ func (f *frontend) withRoutes(s *service, l *listener, routes []plannedRoute) {
 	slices.SortStableFunc(routes, func(a, b plannedRoute) int { // as in the source, with the default last
 		return slices.Compare(a.rank(), b.rank())
 	})
+	unasked := false
 	for _, r := range routes {
 		s.routes = append(s.routes, route{r.by.at, routePattern(r.name, r.path), f.target(r.decision, l), r.strip != ""})
 		if f.reads && r.back != nil {
-			h.forwarded(s, f.proxy, r.back)
+			unasked = !h.forwarded(s, f.proxy, r.back) || unasked
 			h.routedHeaders(f.proxy, r.back)
 		}
+	}
+	if i := s.index("http_forwarded"); i >= 0 && unasked {
+		h.notes.add(missing, s.lines[i].at, "X-Forwarded-For", "all routes of a service have one `http_forwarded`, so this now applies to the other backends too")
 	}
 	if f.reads {
 		s.readRequests()
@@ -232,10 +236,8 @@ func (f *frontend) reportInexact(l *listener) {
 				r.report(danger, "routes match the name that the client has sent, not the one that a header rule sets")
 			case f.needsOtherPort(t):
 				r.report(danger, "routes ignore the port in the Host header, so this applies to the name with any port")
-			case t.inexact != "" && r.guards():
-				r.report(danger, t.inexact)
 			case t.inexact != "":
-				r.report(missing, t.inexact)
+				r.report(danger, t.inexact)
 			}
 		}
 	}

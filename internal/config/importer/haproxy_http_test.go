@@ -40,7 +40,7 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 			[]string{"route *=/up web-200\n", "respond 200\n", "warning: http-request return: `respond` sends"},
 		},
 		{"answer before an access list", "http-request return if { path_beg /up/ }; http-request deny unless { src 10.0.0.0/8 }", []string{"service web-200\nrespond 200\n", "service web-2\nclient_acl web\n", "!warning"}},
-		{"return to all", "frontend f; bind :81; http-request return status 204", []string{"listen 81\nhttp\nrespond 204\n", "!warning"}},
+		{"return to all", "frontend f; bind :81; http-request return status 204", []string{"listen 81\nrespond 204\n", "!warning"}},
 		{"backend that refuses", "use_backend no if { hdr(host) a.org }; backend no; http-request deny", []string{"route a.org no\n", "service no\nrespond 403\n", "!warning"}},
 		{"answers come first", "use_backend b if { path_beg /x/y/ }; http-request deny if { path_beg /x/ }; backend b; server s 10.0.0.2:80", []string{"route */x/* web-403\n", "!route */x/y"}},
 		{"listen as a backend", "http-request deny if { path_beg /x/ }; frontend f; bind :81; default_backend web", []string{"route */x/* web-403-2\n", "!warning"}},

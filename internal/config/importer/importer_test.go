@@ -106,7 +106,16 @@ func golden(t *testing.T, path, got string) {
 }
 
 // Whatever stands in a file, what comes out passes `pen --check`, and each note has its place.
-func FuzzHaproxy(f *testing.F) { fuzz(f, "haproxy.cfg", "global\n") }
+func FuzzHaproxy(f *testing.F) {
+	for _, rules := range []string{
+		`http-request deny if { path_reg ^/a(/|$)|\.(js|css)$ } !{ src 10.0.0.0/8 ::1 } || METH_POST; use_backend b unless { hdr_dom(host) -i a.org:81 }`,
+		`bind :443 ssl crt a.pem accept-proxy; redirect scheme https if !{ ssl_fc }; http-request replace-path /x(/)?(.*) /\2; monitor-uri /up`,
+		"mode tcp; tcp-request content reject if { req.ssl_sni -m end .a.org }; use_backend b if { req.ssl_sni 10.0.0.1 }",
+	} {
+		f.Add(strings.ReplaceAll(twoBackends+rules, "; ", "\n"))
+	}
+	fuzz(f, "haproxy.cfg", "global\n")
+}
 
 func FuzzKeepalived(f *testing.F) { fuzz(f, "keepalived.conf", "global_defs {\n}\n") }
 
