@@ -113,7 +113,7 @@ func newPlan(seed uint64) *plan {
 		seed: seed, tls: oneIn(3), reuse: !oneIn(4), cookie: oneIn(3), routes: oneIn(3),
 		roundRobin: oneIn(2), oneLoop: oneIn(3), max: pick(r, 0, 0, 1, 2, 4),
 	}
-	p.weighted, p.backup = seed%3 == 0, seed%7 == 0
+	p.weighted, p.backup = seed%8 == 3, seed%7 == 6 // not in the fixed seeds that 1.2.0 can play
 	if p.max > 0 {
 		p.queue, p.hard = !oneIn(5), pick(r, 0, 0, p.max+2)
 	}
