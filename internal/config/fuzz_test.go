@@ -68,6 +68,7 @@ func FuzzControl(f *testing.F) {
 		"server 3 address 10.0.0.1 port 80 max", "service web no hash", "no", "acl 1 permit ::1/64", "acl 9 deny 1.2.3.4 255.0.0.255",
 		"emergency [::1]:80:1:2:3:4", "blacklist 99999999999\r\nx", "no service web", "source 127.1", "listen :::80", "control x", "hash compat",
 		"cluster json", "cluster drain n-1", "cluster transfer", "peers 10.0.0.1", "vip", "preempt 4",
+		"server 0 backup prio 1", "server 0 name backup backup sticky", "weighted_roundrobin sticky", "reload check",
 	} {
 		f.Add(line)
 	}
