@@ -50,7 +50,7 @@ func (s *site) startLoad() *load {
 
 func (l *load) run(ctx context.Context, client *http.Client) {
 	defer client.CloseIdleConnections()
-	for pace := time.Tick(10 * time.Millisecond); ctx.Err() == nil; <-pace {
+	for pace := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-pace {
 		server, err := post(client)
 		l.mu.Lock()
 		l.servers = append(l.servers, server)
