@@ -22,7 +22,8 @@ type Options struct {
 	// is a single file, which has the scripts in comments.
 	Dir string
 
-	lookup func(string) (string, bool) // the variables that haproxy would find; nil: this process's
+	lookup     func(string) (string, bool) // the variables that haproxy would find; nil: this process's
+	scriptUser string                      // see defaultScriptUser
 }
 
 // A File is one result of an import.
@@ -48,7 +49,7 @@ func Import(o Options, names ...string) ([]File, *Notes, error) {
 		}
 		sources = append(sources, s)
 	}
-	o.lookup = os.LookupEnv
+	o.lookup, o.scriptUser = os.LookupEnv, defaultScriptUser()
 	return o.translate(sources...)
 }
 
@@ -106,7 +107,7 @@ const allParts = -1
 // files returns the configuration for one of the parts, or for allParts, and its scripts.
 func (j *importJob) files(index int) []File {
 	to := &setup{peers: j.Peers, local: j.Own}
-	k := keepalived{keepalivedFile: j.keepalived, to: to, withHaproxy: len(j.haproxy) > 0}
+	k := keepalived{keepalivedFile: j.keepalived, to: to, haproxy: j.haproxy, scriptUser: j.scriptUser}
 	var file File
 	var name host.Name
 	for i, p := range j.parts {
@@ -138,6 +139,7 @@ func (j *importJob) files(index int) []File {
 	to.shareTables(j.notes)
 	to.serveOnStandbys()
 
+	k.tracks()
 	w := writer{notes: j.notes}
 	if j.Dir != "" {
 		file.Path = name.File(j.Dir)

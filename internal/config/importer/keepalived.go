@@ -41,15 +41,19 @@ func (f *keepalivedFile) noteUnused() {
 // keepalived translates a keepalivedFile into one setup.
 type keepalived struct {
 	*keepalivedFile
-	to          *setup
-	others      []*block // instances and groups that belong to other setups
-	withHaproxy bool     // pen replaces haproxy as well
+	to         *setup
+	others     []*block  // instances and groups that belong to other setups
+	haproxy    []*source // its files, if pen replaces it as well
+	scriptUser string    // who runs programs unless the file says otherwise; empty: root
 
 	instances []*instance
 	tracked   []tracked
 	paces     []pace
+
+	trackUsers, notifyUsers []runAs
 }
 
+// translate does all but the tracked checks, which depend on haproxy's services.
 func (k *keepalived) translate() {
 	for _, b := range k.others {
 		k.to.foreign = append(k.to.foreign, addressesOf(b)...)
@@ -94,7 +98,7 @@ func (k *keepalived) section(b *block) {
 				continue
 			}
 			if trackLists[s.arg(0)] {
-				k.trackList(s)
+				k.trackList(s, nil)
 				continue
 			}
 			t, ok := instanceWords[s.arg(0)]
@@ -125,6 +129,10 @@ func (k *keepalived) globalDefs(b *block) {
 	k.notes.add(needless, b.at, b.arg(0), notNeeded)
 	for _, s := range b.inner {
 		switch name := s.arg(0); {
+		case name == "script_user":
+			k.markTranslated(s.at)
+		case name == "vrrp_strict":
+			k.say(danger, s, name, acceptsAll)
 		case name == "notification_email":
 			k.say(missing, s, name, noMail)
 		case strings.Contains(name, "notify_fifo"), strings.HasSuffix(name, "_script"), name == "enable_traps", strings.HasPrefix(name, "enable_snmp"):
@@ -139,12 +147,14 @@ const (
 	unknownKeepalived = "not known here: look up in the manual of keepalived what it does, and whether it is needed"
 	oneNode           = "all addresses are on one node, and move together"
 	trackProgram      = "pen does not read that: let a program ask for it, and name it in `track exec`"
+	acceptsAll        = "keepalived may drop packets to the virtual addresses then, and pen lets them reach every program of the holder: use a firewall"
 	bySystem          = "the system's network settings do that"
 )
 
 var keepalivedSections = merged(
-	unneeded(notNeeded, "net_namespace", "net_namespace_ipvs", "namespace_with_ipsets", "instance", "use_pid_dir", "linkbeat_use_polling", "linkbeat_interfaces", "process_names",
+	unneeded(notNeeded, "namespace_with_ipsets", "instance", "use_pid_dir", "linkbeat_use_polling", "linkbeat_interfaces", "process_names",
 		"SSL", "garp_group", "vrrp_version", "child_wait_time", "config_save_dir", "local_address_group"),
 	lost(trackProgram, "vrrp_track_file", "track_file", "bfd_instance"),
-	lost(bySystem, "static_ipaddress", "static_routes", "static_rules"),
+	dangerous("pen stays in the namespace in which it starts: set NetworkNamespacePath= in its unit", "net_namespace", "net_namespace_ipvs"),
+	dangerous(bySystem, "static_ipaddress", "static_routes", "static_rules"),
 )

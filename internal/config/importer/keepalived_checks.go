@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,9 +12,16 @@ func isCheck(b *block) bool {
 	return strings.HasSuffix(b.arg(0), "_CHECK") || b.arg(0) == "HTTP_GET" || b.arg(0) == "SSL_GET"
 }
 
+// serverCheck is a check with the way in which keepalived repeats it after a failure.
+type serverCheck struct {
+	check
+	retries int
+	delay   float64 // seconds before each; 0: the interval
+}
+
 // checks are what is asked of a service's servers: of all the same.
 func (k *keepalived) checks(s *service, b *block) {
-	var first *check
+	var first *serverCheck
 	var unchecked []*block
 	interval := 60.0 // the default of keepalived
 	for _, w := range b.inner {
@@ -39,19 +47,24 @@ func (k *keepalived) checks(s *service, b *block) {
 			}
 			switch {
 			case !ok:
-				k.say(missing, c, c.arg(0), lostCheck)
+				k.say(danger, c, c.arg(0), lostCheck)
 			case first == nil:
 				first = &one
 				k.rest(c)
 			case slices.Equal(first.words, one.words) && first.port == one.port && first.host == one.host:
+				if one.retries != first.retries || one.delay != first.delay || one.timeout != first.timeout {
+					k.notes.add(missing, c.at, "retry, delay_before_retry, connect_timeout", checkedAlike)
+				}
 				k.rest(c)
 			default:
-				k.say(missing, c, c.arg(0), checkedAlike)
+				k.say(danger, c, c.arg(0), checkedAlike)
 			}
 		}
 	}
 	if first != nil {
 		first.interval = interval
+		// However long the interval is, a server that had a second chance keeps it.
+		first.fall = max(repeats(first.retries+1, cmp.Or(first.delay, interval), interval), min(first.retries+1, 2))
 		first.say(s)
 		for _, w := range unchecked {
 			first.unchecked(k.notes, w.at)
@@ -70,22 +83,22 @@ func (k *keepalived) rest(b *block) {
 }
 
 // inheritedByChecks are the words of a check that may stand in the blocks around it.
-var inheritedByChecks = words("virtualhost connect_timeout retry")
+var inheritedByChecks = words("virtualhost connect_timeout retry delay_before_retry")
 
 // check reads one, with what the blocks around it say, outermost first.
-func (k *keepalived) check(b *block, around ...*block) (c check, ok bool) {
-	c.at, c.timeout = b.at, 5 // the default of keepalived
+func (k *keepalived) check(b *block, around ...*block) (c serverCheck, ok bool) {
+	c.at, c.timeout, c.retries, c.delay = b.at, 5, 1, 1 // the defaults of keepalived
 	switch b.arg(0) {
 	case "TCP_CHECK":
 		c.words = []string{"tcp"}
 	case "SMTP_CHECK":
 		c.words = []string{"smtp"}
 	case "DNS_CHECK":
-		c.words = []string{"dns", "."}
+		c.words, c.retries, c.delay = []string{"dns", "."}, 3, 0
 	case "HTTP_GET":
-		c.words = []string{"http", "/", "200-299"}
+		c.words, c.delay = []string{"http", "/", "200-299"}, 3
 	case "SSL_GET":
-		c.words = []string{"https", "/", "200-299"}
+		c.words, c.delay = []string{"https", "/", "200-299"}, 3
 	default:
 		return c, false
 	}
@@ -104,7 +117,7 @@ func (k *keepalived) check(b *block, around ...*block) (c check, ok bool) {
 // wordsOfOneCheck say to which kind of check they belong.
 var wordsOfOneCheck = map[string]string{"path": "http", "status_code": "http", "name": "dns"}
 
-func (k *keepalived) checkWords(c *check, words []*block) {
+func (k *keepalived) checkWords(c *serverCheck, words []*block) {
 	asked := false
 	for _, w := range words {
 		if !strings.HasPrefix(c.words[0], wordsOfOneCheck[w.arg(0)]) {
@@ -114,7 +127,7 @@ func (k *keepalived) checkWords(c *check, words []*block) {
 		switch w.arg(0) {
 		case "url", "host":
 			if asked {
-				k.say(missing, w, w.arg(0), "a check asks for one page: the first")
+				k.say(danger, w, w.arg(0), "a check asks for one page: the first")
 				continue
 			}
 			asked = true
@@ -124,7 +137,7 @@ func (k *keepalived) checkWords(c *check, words []*block) {
 		case "status_code":
 			c.words = append(c.words[:2], strings.Fields(w.text(1))...)
 		case "digest":
-			k.notes.add(missing, w.at, "digest", "pen looks for a text in the page, and knows no sums: see `health http`")
+			k.notes.add(danger, w.at, "digest", "pen looks for a text in the page, and knows no sums: see `health http`")
 		case "virtualhost":
 			c.host = w.arg(1)
 		case "name":
@@ -137,12 +150,14 @@ func (k *keepalived) checkWords(c *check, words []*block) {
 			if n, err := strconv.ParseUint(w.arg(1), 10, 16); err != nil {
 				k.notes.mistake(w.pos(1), "%s %q is no number", w.arg(0), w.arg(1))
 			} else {
-				c.fall = min(int(n)+1, 1000)
+				c.retries = int(n)
 			}
-		case "delay_before_retry", "warmup", "alpha", "http_protocol", "enable_sni", "helo_name", "fast_recovery", "log_all_failures":
+		case "delay_before_retry":
+			c.delay = k.seconds(w)
+		case "warmup", "alpha", "http_protocol", "enable_sni", "helo_name", "fast_recovery", "log_all_failures":
 			k.say(needless, w, w.arg(0), byItself)
 		default:
-			k.say(missing, w, w.subject(1), "the check goes without that: `health exec` can ask a program of yours")
+			k.say(danger, w, w.subject(1), "the check goes without that: `health exec` can ask a program of yours")
 		}
 	}
 }

@@ -87,7 +87,7 @@ func (s *setup) keepOwnServices(first bool, notes *Notes) {
 		switch {
 		case o.listen == "":
 		case bare:
-			notes.add(missing, o.at, "bind "+o.listen, "each instance listens on its own virtual addresses only, and has its own limits and remembered clients")
+			notes.add(danger, o.at, "bind "+o.listen, "each instance listens on its own virtual addresses only, and has its own limits and remembered clients")
 			o.listen = port
 			keep(o)
 		case s.hasAddress(addr), first && !slices.Contains(s.foreign, addr):

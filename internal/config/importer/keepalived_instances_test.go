@@ -76,7 +76,7 @@ func TestIndependentInstances(t *testing.T) {
 	want := map[string]string{
 		"/new/g-1/pen.conf": "cluster g-1\ncluster_key cluster.key\npeers 10.0.0.11:7951:prio=100 10.0.0.12:7951\npreempt 1\nvip 10.0.0.10/24 dev eth0\nvip 10.1.0.10/24 dev eth1\n",
 		"/new/alone/pen.conf": "cluster alone\ncluster_key cluster.key\npeers 10.0.0.11:7952:prio=100 10.0.0.12:7952:prio=101\nvip 10.0.0.20/24 dev eth0\n" +
-			"track exec /bin/dns\ntrack_interval 1\ntrack_timeout 1\ntrack_rise 1\ntrack_fall 1\nnotify /new/alone/notify\n",
+			"track exec /bin/dns\ntrack_interval 1\ntrack_timeout 1\ntrack_rise 1\ntrack_fall 1\ntrack_run_as root\nnotify_run_as root\nnotify /new/alone/notify\n",
 		"/new/alone/notify": "#!/bin/sh\ncase \"$1\" in\nholder)\n    /bin/up\n    ;;\nesac\n",
 	}
 	if d := cmp.Diff(want, files); d != "" || strings.Contains(notes, "no effect") {
@@ -87,7 +87,7 @@ func TestIndependentInstances(t *testing.T) {
 		t.Errorf("a group in the old form: got + want -\n%s", d)
 	}
 	files, notes = imported(t, Options{}, "", threeInstances)
-	if strings.Count(files[""], "\nvip ") != 3 || !strings.Contains(notes, "warning: vrrp_instance alone: ") || !strings.Contains(notes, "`--output DIR` writes an instance") {
+	if strings.Count(files[""], "\nvip ") != 3 || !strings.Contains(notes, "danger: vrrp_instance alone: ") || !strings.Contains(notes, "`--output DIR` writes an instance") {
 		t.Errorf("as one file:\n%s%s", files[""], notes)
 	}
 }

@@ -33,31 +33,39 @@ func (k *keepalived) hook(s *block, kind, name string, priority int) bool {
 	if !ok {
 		return false
 	}
-	switch command := k.hookCommand(s); {
-	case command == "":
-	case only == "":
+	command, named := k.hookCommand(s)
+	if command == "" {
+		return true
+	}
+	k.notifyUsers = append(k.notifyUsers, k.userOf(s, named))
+	if only == "" {
 		for _, role := range roles {
-			quoted := "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-			k.to.hooks = append(k.to.hooks, hook{s.at, role.pen, strings.Join([]string{command, kind, quoted, role.keepalived, strconv.Itoa(priority)}, " ")})
+			k.to.hooks = append(k.to.hooks, hook{s.at, role.pen, command + " " + shellLine(kind, name, role.keepalived, strconv.Itoa(priority))})
 		}
-	default:
+	} else {
 		k.to.hooks = append(k.to.hooks, hook{s.at, only, command})
 	}
 	return true
 }
 
-// hookCommand returns the command line of a notify statement; "" after a mistake.
-func (k *keepalived) hookCommand(s *block) string {
+// hookCommand returns the command of a notify statement as a line for a shell, or "" after a
+// mistake, and the user and group that it names.
+func (k *keepalived) hookCommand(s *block) (command string, named []string) {
 	k.markTranslated(s.at)
-	words := k.command(s)
-	switch {
-	case len(words) == 0 || strings.TrimSpace(words[0]) == "":
+	switch command, named = k.command(s); {
+	case command == "":
 		k.notes.mistake(s.pos(0), "%s without a program", s.arg(0))
-		return ""
-	case len(words) > 1:
-		k.notes.add(missing, s.at, s.arg(0), "the words after the program name a user and a group, and are left out: arguments belong inside the quotes")
+		return "", nil
+	case len(named) > 0 && named[0] != "root":
+		k.notes.add(missing, s.at, s.arg(0), "the words after the program name a user and a group: arguments belong inside the quotes")
 	}
-	return words[0]
+	if script, _ := scriptText(argvOf(command)[0]); k.mentionsBalancer(command + "\n" + script) {
+		k.notes.add(danger, s.at, s.arg(0), "it refers to the old balancer: make sure that it neither starts that one nor stops pen")
+	}
+	if k.warnOfShell(s, command); !needsShell(command) {
+		command = shellLine(argvOf(command)...)
+	}
+	return command, named
 }
 
 // notify writes the keyword for the roles, and its script.
@@ -108,19 +116,18 @@ func (w *writer) script(keyword, subject string, hooks []hook) string {
 	}
 	lines = append(lines, "esac")
 
-	file, text := path.Join(cmp.Or(w.dir, host.ConfigDir), keyword), asPen
+	file := path.Join(cmp.Or(w.dir, host.ConfigDir), keyword)
 	w.add("", line{hooks[0].at, []string{keyword, file}})
 	if w.dir != "" {
 		w.scripts = append(w.scripts, File{Path: file, Text: []byte(strings.Join(lines, "\n") + "\n"), Script: true})
-	} else {
-		text = "save the comment below `" + keyword + "`, without the \"# \" that begins each line, as the executable file " + file +
-			" on each node, or import with `--output DIR`; " + text
-		for _, l := range lines {
-			w.draft.Comment("", l)
-		}
+		return file
+	}
+	for _, l := range lines {
+		w.draft.Comment("", l)
 	}
 	for _, h := range hooks {
-		w.notes.add(missing, h.at, keyword, text)
+		w.notes.add(missing, h.at, keyword, "save the comment below `"+keyword+"` from #!/bin/sh to esac, without the \"# \" that begins each line, as the executable file "+file+
+			" on each node, or import with `--output DIR`")
 	}
 	return file
 }

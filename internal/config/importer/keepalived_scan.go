@@ -14,6 +14,19 @@ type block struct {
 	inner []*block
 }
 
+// last returns the last statement in b that begins with the word, or nil. b may be nil.
+func (b *block) last(word string) (found *block) {
+	if b == nil {
+		return nil
+	}
+	for _, s := range b.inner {
+		if s.arg(0) == word {
+			found = s
+		}
+	}
+	return found
+}
+
 // maxNesting bounds braces within braces; keepalived knows four.
 const maxNesting = 16
 
@@ -71,10 +84,10 @@ func (k *keepalivedParser) line(at config.Pos, text string) {
 			k.notes.add(needless, at, name, "its value stands where it is used")
 			return
 		case strings.HasPrefix(first, "@"):
-			k.notes.add(missing, at, first, "is for one node only (option -i): write what that node needs into its own file")
+			k.notes.add(danger, at, first, "is for one node only (option -i): write what that node needs into its own file")
 			return
 		case strings.HasPrefix(first, "~"):
-			k.notes.add(missing, at, first, "sequences of lines are not read: write them out, and import again")
+			k.notes.add(danger, at, first, "sequences of lines are not read: write them out, and import again")
 			return
 		}
 	}
@@ -145,7 +158,7 @@ func (k *keepalivedParser) include(b *block) {
 	}
 	names, err := filepath.Glob(pattern)
 	if err != nil || len(names) == 0 {
-		k.notes.add(missing, b.at, b.subject(2), "there is no such file here: import on the machine that has it")
+		k.notes.add(danger, b.at, b.subject(2), "there is no such file here: import on the machine that has it")
 		return
 	}
 	k.notes.add(needless, b.at, "include", "the lines of that file stand in the new one")

@@ -10,10 +10,10 @@ import (
 
 // virtualWords are the words of a virtual_server that need no code.
 var virtualWords = merged(
-	unneeded(byItself, "delay_before_retry", "warmup", "alpha", "omega", "ha_suspend", "hysteresis", "retry_on_failure", "lvs_method", "smtp_alert_off",
+	unneeded(byItself, "warmup", "alpha", "omega", "ha_suspend", "hysteresis", "retry_on_failure", "lvs_method", "smtp_alert_off",
 		"no_smtp_alert", "snet_timeout"),
 	lost(noMail, "smtp_alert"),
-	lost("a service goes on as long as one server is there", "quorum", "quorum_up", "quorum_down"),
+	dangerous("a service goes on as long as one server is there", "quorum", "quorum_up", "quorum_down"),
 	lost("clients are known by their whole address", "persistence_granularity", "persistence_engine"),
 	lost("pen changes no packets on their way", "flag-1", "flag-2", "flag-3", "sh-port", "sh-fallback", "mh-port", "mh-fallback"),
 	unneeded(notNeeded, "ops", "ip_family", "inhibit_on_failure", "hashed", "nat_mask"),
@@ -24,11 +24,11 @@ func (k *keepalived) virtualServer(b *block) {
 	addresses := [][2]string{{b.arg(1), b.arg(2)}}
 	switch b.arg(1) {
 	case "fwmark":
-		k.say(missing, b, "virtual_server fwmark", "pen listens on addresses and ports: name them with `listen`")
+		k.say(danger, b, "virtual_server fwmark", "pen listens on addresses and ports: name them with `listen`")
 		return
 	case "group":
 		if addresses = k.group(b); len(addresses) == 0 {
-			k.say(missing, b, "virtual_server group", "the group has no address on which pen could listen")
+			k.say(danger, b, "virtual_server group", "the group has no address on which pen could listen")
 			return
 		}
 	}
@@ -47,7 +47,7 @@ func (k *keepalived) virtualServer(b *block) {
 		one.name = ip.String() + "-" + strconv.Itoa(int(port))
 		one.listen = ip.String() + ":" + strconv.Itoa(int(port))
 		if port == 0 && !direct {
-			k.notes.add(missing, b.at, b.subject(3), "all ports of an address are a service only with dsr_if: name the port in `listen`")
+			k.notes.add(danger, b.at, b.subject(3), "all ports of an address are a service only with dsr_if: name the port in `listen`")
 			continue
 		}
 		k.to.serve(&one, b.subject(3), k.notes)
@@ -63,7 +63,7 @@ func (k *keepalived) group(b *block) (all [][2]string) {
 	}
 	for _, s := range g.inner {
 		if _, err := netip.ParseAddr(s.arg(0)); err != nil {
-			k.notes.add(missing, s.at, s.subject(2), "pen listens on addresses and ports: name them with `listen`")
+			k.notes.add(danger, s.at, s.subject(2), "pen listens on addresses and ports: name them with `listen`")
 			continue
 		}
 		k.markTranslated(s.at)
@@ -114,7 +114,7 @@ func (k *keepalived) virtualSettings(b *block, s *service) (direct bool) {
 			s.servers[i].port = 0
 		}
 	case "TUN":
-		k.notes.add(missing, kind.at, "lb_kind TUN", "pen has no tunnels: answers go through it; servers on its own segment can answer directly, see dsr_if")
+		k.notes.add(danger, kind.at, "lb_kind TUN", "pen has no tunnels: answers go through it; servers on its own segment can answer directly, see dsr_if")
 	default:
 		k.notes.add(missing, kind.at, "lb_kind NAT", "servers see the address of pen; `transparent` shows them the client's, and needs the routes that they have now")
 	}
@@ -128,7 +128,7 @@ func (k *keepalived) protocol(s *service, w *block) {
 		s.udp = true
 	case "TCP":
 	default:
-		k.notes.add(missing, w.at, w.subject(2), "pen balances TCP and UDP")
+		k.notes.add(danger, w.at, w.subject(2), "pen balances TCP and UDP")
 		return
 	}
 	k.markTranslated(w.at)
@@ -148,6 +148,9 @@ func (k *keepalived) method(s *service, method, persistent *block, direct bool) 
 	var servers []*server
 	for i := range s.servers {
 		servers = append(servers, &s.servers[i])
+		if name == "rr" || name == "lc" { // these only ask whether a weight is 0
+			s.servers[i].weight = min(s.servers[i].weight, 1)
+		}
 	}
 	weighted := differ(servers)
 	if direct { // the server follows from the client's address
@@ -163,7 +166,7 @@ func (k *keepalived) method(s *service, method, persistent *block, direct bool) 
 		s.say(method.at, "roundrobin")
 	}
 	if name != "" && !schedulers[name] {
-		k.notes.add(missing, method.at, method.subject(2), "clients are spread over all servers now: `prio` uses them one after the other")
+		k.notes.add(danger, method.at, method.subject(2), "clients are spread over all servers now: `prio` uses them one after the other")
 	}
 	switch name {
 	case "lc", "wlc", "sed", "nq", "fo", "ovf", "":
@@ -209,7 +212,8 @@ func (k *keepalived) realServer(s *service, b *block) {
 			server.max, _ = strconv.Atoi(w.arg(1))
 			k.markTranslated(w.at)
 		case "notify_up", "notify_down":
-			if command := k.hookCommand(w); command != "" {
+			if command, _ := k.hookCommand(w); command != "" {
+				k.notes.add(missing, w.at, w.arg(0), "the program runs as the user of pen, without capabilities or sudo, and the unit hides /root and /home")
 				server.hooks = append(server.hooks, hook{w.at, strings.TrimPrefix(w.arg(0), "notify_"), command})
 			}
 		default:

@@ -22,14 +22,15 @@ var instanceWords = merged(
 	unneeded("`timing` says how fast a failure is noticed; mostly within half a second", "advert_int", "version", "down_timer_adverts"),
 	unneeded(byItself, "garp_master_delay", "garp_master_repeat", "garp_master_refresh", "garp_master_refresh_repeat", "garp_lower_prio_delay", "garp_lower_prio_repeat",
 		"garp_interval", "gna_interval", "garp_extra_if", "lower_prio_no_advert", "higher_prio_send_advert", "dont_track_primary", "linkbeat_use_polling",
-		"accept", "no_accept", "native_ipv6", "strict_mode", "skip_check_adv_addr", "debug", "thread_timer_expired", "kernel_rx_buf_size", "check_unicast_src", "unicast_ttl",
+		"accept", "native_ipv6", "strict_mode", "skip_check_adv_addr", "debug", "thread_timer_expired", "kernel_rx_buf_size", "check_unicast_src", "unicast_ttl",
 		"unicast_fault_no_peers", "mcast_dst_ip", "track_src_ip", "notify_priority_changes", "notify_deleted", "promote_secondaries", "old_unicast_checksum", "preempt"),
 	lost("the address moves to another MAC address with each takeover, which pen announces: neighbours have to accept gratuitous ARP", "use_vmac", "use_vmac_addr", "vmac_xmit_base", "use_ipvlan", "vmac_addr"),
 	unneeded("established connections end when the address moves, and clients keep their servers", "lvs_sync_daemon_interface", "lvs_sync_daemon_inteface"),
+	dangerous(acceptsAll, "no_accept"),
 	lost(noMail, "smtp_alert"),
 	lost("`notify FILE` is told of the roles holder, standby and fault alone", "notify_master_rx_lower_pri"),
-	lost("pen moves addresses, and no routes or rules: let the program of `notify` set them", "virtual_routes", "virtual_rules"),
-	lost(trackProgram, "track_file", "track_bfd"),
+	dangerous("pen moves addresses, and no routes or rules: let the program of `notify` set them", "virtual_routes", "virtual_rules"),
+	dangerous(trackProgram, "track_file", "track_bfd"),
 )
 
 // trackLists are the words whose entries become `track` lines.
@@ -39,7 +40,7 @@ func (k *keepalived) instance(b *block) {
 	k.markTranslated(b.at)
 	i := &instance{block: b, priority: defaultPriority}
 	if len(addressesOf(b)) == 0 {
-		k.notes.add(missing, b.at, b.subject(2), "it has no virtual address, and without one pen elects no holder")
+		k.notes.add(danger, b.at, b.subject(2), "it has no virtual address, and without one pen elects no holder")
 		if k.others != nil { // it belongs to none of the new instances
 			k.markBlockTranslated(b)
 			return
@@ -65,12 +66,9 @@ func (k *keepalived) instance(b *block) {
 		k.notes.add(missing, b.at, "nopreempt, preempt_delay", "keepalived ignores them with `state MASTER`, but the new file does as they say: `preempt 1` takes the addresses back at once")
 	}
 	// keepalived tracks the interface of its advertisements, too.
-	has := func(word string) int {
-		return slices.IndexFunc(b.inner, func(s *block) bool { return s.arg(0) == word })
-	}
-	if at := has("interface"); i.link != "" && has("dont_track_primary") < 0 && !slices.ContainsFunc(k.to.vips, func(v vip) bool { return v.link == i.link }) {
-		entry := &block{statement: statement{b.inner[at].at, []word{{text: i.link}}}}
-		k.tracked = append(k.tracked, tracked{entry, "track_interface"})
+	if i.link != "" && b.last("dont_track_primary") == nil && !slices.ContainsFunc(k.to.vips, func(v vip) bool { return v.link == i.link }) {
+		entry := &block{statement: statement{b.last("interface").at, []word{{text: i.link}}}}
+		k.tracked = append(k.tracked, tracked{entry, "track_interface", i})
 	}
 }
 
@@ -105,6 +103,9 @@ func (k *keepalived) instanceWord(i *instance, s *block) {
 		k.markTranslated(s.at)
 		for _, address := range s.inner {
 			k.address(i, address)
+			if s.arg(0) == "virtual_ipaddress" && strings.Contains(address.arg(0), ":") != strings.Contains(s.inner[0].arg(0), ":") {
+				k.notes.add(missing, address.at, s.arg(0), "keepalived 2 ignores addresses of another family than the first, and pen holds them too")
+			}
 		}
 	case "unicast_src_ip", "mcast_src_ip":
 		k.node(s, 1)
@@ -116,7 +117,7 @@ func (k *keepalived) instanceWord(i *instance, s *block) {
 			k.node(peer, 0)
 		}
 	case "track_script", "track_process", "track_interface":
-		k.trackList(s)
+		k.trackList(s, i)
 	default:
 		t, ok := instanceWords[s.arg(0)]
 		if !ok {
@@ -186,13 +187,12 @@ func (k *keepalived) cluster() {
 		}
 		return
 	}
-	k.tracks()
 	first := k.instances[0]
 	k.to.at, k.to.name = first.at, instanceName(first.arg(1))
 	k.to.priority, k.to.isPreferred, k.to.delay = first.priority, first.state == "MASTER", first.delay
 	for _, i := range k.instances[1:] {
 		if i.state != first.state || i.priority != first.priority || i.delay != first.delay {
-			k.notes.add(missing, i.at, i.subject(2), oneNode+": state, priority and preemption are those of "+first.arg(1))
+			k.notes.add(danger, i.at, i.subject(2), oneNode+": state, priority and preemption are those of "+first.arg(1))
 		}
 	}
 }
