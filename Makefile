@@ -8,7 +8,7 @@ SIMULATION = go test -vet=off -tags portable ./test/simulation
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
 
-.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench chaos chaos-topologies simulate soak clean
+.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench chaos chaos-topologies simulate soak imports clean
 
 build: ## the commands, in bin: static, stripped, reproducible
 	go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ ./cmd/...
@@ -93,6 +93,9 @@ simulate: ## whole clusters in virtual time: seeds from SEED on (0: any), for as
 SEEDS ?= 200
 soak: ## HTTP through servers that misbehave: SEEDS seeds from SEED on (0: any), about a second each
 	go test -vet=off -count=1 -timeout 0 -v ./test/soak -seed $(SEED) -seeds $(SEEDS)
+
+imports: ## imported files beside haproxy: SEEDS seeds from SEED on (0: any)
+	go test -vet=off -count=1 -timeout 0 -v ./test/imported -run Haproxy -seed $(SEED) -seeds $(SEEDS)
 
 clean:
 	rm -rf bin
