@@ -42,6 +42,7 @@ func carryOut(t *testing.T, statements []Statement) (then, again Local) {
 }
 
 func FuzzFile(f *testing.F) {
+	f.Add("acme a.test \\\n# b\n c.test\nssl_certificate /a \\\n/b\nmaintenance except 1\nroute *=/a b\n")
 	for _, name := range []string{"mistakes.conf", "mistakes_cluster.conf", "cluster.conf", "original.conf", "written.conf"} {
 		text, err := os.ReadFile("testdata/" + name)
 		if err != nil {
@@ -64,6 +65,8 @@ func FuzzFile(f *testing.F) {
 }
 
 func FuzzControl(f *testing.F) {
+	f.Add("ban ::ffff:10.0.0.0/104 5")
+	f.Add("acl a remove deny 10.0.0.0 255.0.0.0")
 	for _, line := range []string{
 		"server 3 address 10.0.0.1 port 80 max", "service web no hash", "no", "acl 1 permit ::1/64", "acl 9 deny 1.2.3.4 255.0.0.255",
 		"emergency [::1]:80:1:2:3:4", "blacklist 99999999999\r\nx", "no service web", "source 127.1", "listen :::80", "control x", "hash compat",

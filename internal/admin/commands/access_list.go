@@ -43,15 +43,14 @@ func (h *Handler) accessList(ctx context.Context, r request) error {
 }
 
 // warnOfLists adds a warning to the reply for each access list with which a command has locked
-// everybody out, or whose verdict on unlisted clients it has reversed.
+// everybody out, or whose verdict on unlisted clients it has reversed by removing an entry.
 func warnOfLists(r request, before, after *state.View) {
 	edits := r.name() == "acl" && !r.No && !r.AsksValue() && !r.AsksHits()
 	selects := (r.name() == "client_acl" || r.name() == "control_acl") && !r.AsksValue()
 	if readsFile := r.canBeForced() && r.Keyword.Kind == config.KindRead; !edits && !selects && !readsFile {
 		return
 	}
-	used, usedBefore := admissionLists(after), admissionLists(before)
-	lists := used
+	lists, usedBefore := admissionLists(after), admissionLists(before)
 	if edits || selects {
 		lists = []state.List{r.List()}
 	}
@@ -60,10 +59,10 @@ func warnOfLists(r request, before, after *state.View) {
 		switch {
 		case who != "" && (edits || selects || who != lockedOut(before, l) || !slices.Contains(usedBefore, l)):
 			fmt.Fprintf(r.w, "warning: access list %v now denies %s\n", l, who)
-		case !edits || was == nil || is == nil || len(was.Entries) == 0 || was.PermitsByDefault() == is.PermitsByDefault():
-		case is.PermitsByDefault() && r.RemovesEntry():
+		case !r.RemovesEntry(), was == nil, is == nil, was.PermitsByDefault() == is.PermitsByDefault():
+		case is.PermitsByDefault():
 			fmt.Fprintf(r.w, "warning: access list %v now permits every client that no entry matches, because its last entry denies\n", l)
-		case !is.PermitsByDefault() && (r.RemovesEntry() || slices.Contains(used, l)):
+		default:
 			fmt.Fprintf(r.w, "warning: access list %v now denies every client that no entry matches, because its last entry permits\n", l)
 		}
 	}
