@@ -259,8 +259,8 @@ func (s *site) wrongSettings() string {
 	for _, m := range s.all((*machine).runs) {
 		current := s.isWhole() && m.hasQuorum() || m.answers() && !s.is("anycast")
 		for i, c := range s.changes {
-			reply, _ := m.ask(fmt.Sprint("acl ", i+1))
-			switch has := strings.Contains(reply, deniedClient); {
+			reply, _ := m.ask(c.query)
+			switch has := strings.Contains(reply, c.shows); {
 			case has && c.applied == no:
 				return fmt.Sprintf("%s has change %d, which was refused", m, i+1)
 			case !has && c.applied == yes && current && (c.forcedOn == nil || c.forcedOn == m || s.isWhole()):

@@ -30,6 +30,8 @@ type memory struct {
 
 // A change has filled the access list whose number follows its index.
 type change struct {
+	query, shows string // a command, and what its reply has if the change is applied
+
 	applied  knowledge
 	forcedOn *machine
 }

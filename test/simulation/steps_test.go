@@ -212,7 +212,11 @@ func changeSetting(m *machine) {
 		return
 	}
 	line := fmt.Sprintf("acl %d deny %s", len(s.changes)+1, deniedClient)
-	var c change
+	c := change{query: fmt.Sprint("acl ", len(s.changes)+1), shows: deniedClient}
+	if len(s.changes)%2 == 1 {
+		c.query, c.shows = "bans", fmt.Sprintf("203.0.113.%d", 100+len(s.changes))
+		line = "ban " + c.shows
+	}
 	reply, ok := m.do(line)
 	if strings.Contains(reply, "cluster force") {
 		reply, ok = m.do("cluster force " + line)
