@@ -33,11 +33,14 @@ func (l *loop) accept(ln *listener) {
 		return
 	}
 	f := ln.frontend.Load()
-	if f == nil || ln.retired.Load() {
+	if l.engine.awaitsService(ln) || ln.retired.Load() {
 		return
 	}
 	if (l.engine.standby.Load() || ln.path != "" && l.engine.movedAway.Load()) && !l.engine.servesInAnyMode(ln) {
 		l.resetNewClient(ln)
+		return
+	}
+	if f == nil { // the mode has just changed
 		return
 	}
 	if f.draining.Load() > 0 {

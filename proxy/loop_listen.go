@@ -23,6 +23,8 @@ type listener struct {
 	bound netip.AddrPort // with the port that the kernel may have chosen
 	file  os.FileInfo    // identifies the file of a Unix socket, see unlink
 
+	forStandby bool // it was opened for a service with serve_standby
+
 	udpSockets  []sock.FD     // UDP: one socket per loop; fd is the first
 	floodStates []floodState  // UDP: one per loop
 	anyAddr     bool          // UDP: bound to the wildcard address
@@ -48,7 +50,7 @@ func (ln *listener) String() string { return ln.name }
 // open opens a listener that does not accept yet. others are the existing listeners of this
 // process, one of which may overlap with it, see bind.
 func (e *engine) open(at listenAddr, settings *state.Settings, others map[listenAddr]*listener) (*listener, error) {
-	ln := &listener{listenAddr: at, fd: -1, backlog: settings.Backlog, noDelay: settings.NoDelay}
+	ln := &listener{listenAddr: at, fd: -1, backlog: settings.Backlog, noDelay: settings.NoDelay, forStandby: settings.ServeStandby}
 	var err error
 	if !ln.inherit(e.opts.Inherited) {
 		err = ln.bind(e, nil)
@@ -173,7 +175,7 @@ func (ln *listener) register(e *engine) {
 	ln.mu.Lock()
 	defer ln.mu.Unlock()
 	loops := e.runningLoops()
-	if e.paused.Load() || ln.registered || ln.suspended.Load() || ln.retired.Load() || ln.frontend.Load() == nil || len(loops) == 0 {
+	if e.paused.Load() || ln.registered || ln.suspended.Load() || ln.retired.Load() || e.awaitsService(ln) || len(loops) == 0 {
 		return
 	}
 	if e.standby.Load() && ln.dropping.Is(sock.DropAll) {

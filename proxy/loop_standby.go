@@ -69,7 +69,7 @@ func (ln *listener) applyStandby(e *engine) {
 	var err sock.Errno
 	if !ln.retired.Load() {
 		filter := e.filterFor(ln)
-		if filter.Is(sock.DropAll) {
+		if filter.Is(sock.DropAll) || e.awaitsService(ln) {
 			ln.unregister(e)
 		}
 		if err = ln.dropInKernel(filter); err != 0 && len(filter.Addrs) > 0 {
@@ -89,7 +89,7 @@ func (ln *listener) applyStandby(e *engine) {
 func (e *engine) filterFor(ln *listener) sock.Filter {
 	var toVirtual, toOwn sock.Drop
 	switch standby := e.standby.Load(); {
-	case e.stopped.Load(), standby && ln.frontend.Load() == nil:
+	case e.stopped.Load(), standby && e.awaitsService(ln):
 		return dropAll
 	case standby && ln.udp:
 		toVirtual, toOwn = sock.DropAll, sock.DropAll
@@ -104,13 +104,19 @@ func (e *engine) filterFor(ln *listener) sock.Filter {
 	switch {
 	case toOwn == toVirtual, e.sources.isVirtual(ln.addr.Addr()):
 		return sock.Filter{Drop: toVirtual}
-	case ln.anyAddr:
+	case ln.addr.Addr().IsUnspecified():
 		return sock.Filter{Drop: toOwn, Addrs: e.sources.current.Load().virtual, ToAddrs: toVirtual}
 	}
 	return sock.Filter{Drop: toOwn}
 }
 
 var dropAll = sock.Filter{Drop: sock.DropAll}
+
+// awaitsService reports whether the clients of a prepared listener wait until it has a service. A
+// standby that would not serve them turns them away: without a quorum the settings may never come.
+func (e *engine) awaitsService(ln *listener) bool {
+	return ln.frontend.Load() == nil && (!e.standby.Load() || ln.forStandby || ln.udp)
+}
 
 // servesInAnyMode reports whether ln has addresses to which `serve_standby` applies. It means nothing
 // to a proxy that began by serving, which has no holder beside it.

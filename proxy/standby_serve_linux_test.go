@@ -124,3 +124,15 @@ func TestServingStandbyKeepsItsVerdictsUntilItTakesOver(t *testing.T) {
 	s.SetMode(Serving)
 	eventually(t, "the verdict is replicated and announced", func() bool { return replicated() && len(announced) > 0 })
 }
+
+func TestStandbyWithoutSettingsResetsLocalClients(t *testing.T) {
+	s, at := newTestProxy(t, Options{Standby: true}), free(t)
+	next, err := s.view().Preview(state.Command{Ops: []state.Op{state.Set{Option: state.OptListen, Value: state.Bind(listenOn(at))}}})
+	if err == nil {
+		err = s.Prepare(next)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	resetAtOnce(t, at)
+}

@@ -166,5 +166,8 @@ func (c *checks) notVirtual(at position, l state.Listen) {
 	if len(c.Local.VIPs) == 0 || !c.Local.Clustered() || l.Path() != "" || l.Bare() || ip.IsUnspecified() || c.isVIP(ip) {
 		return
 	}
+	if s := c.View.Service(at.service); s != nil && s.ServeStandby && ip.IsLoopback() {
+		return // every node serves it
+	}
 	c.warnf(at, "%s is no virtual address: it does not move to another node", l.Text)
 }
