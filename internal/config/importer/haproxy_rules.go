@@ -113,9 +113,9 @@ func (p *proxy) readRule(s *statement) *rule {
 	switch {
 	case action == "accept", action == "allow":
 		r.accepts, ok = true, true
-	case action == "use_backend":
+	case r.stage == atSwitch:
 		ok = r.readBackend(s.arg(1))
-	case action == "monitor-uri":
+	case r.stage == atMonitor:
 		r.answer, condition, ok = "respond 200", []string{"if", "{", "path", s.arg(1), "}"}, true
 	case refuses[action], action == "return":
 		ok = r.readResponse(action, args)
