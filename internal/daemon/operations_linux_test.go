@@ -182,7 +182,7 @@ var keywordRows = []keywordRow{
 	{add: "track_host a.test", change: "track_host b.test", with: withTrack, except: inCluster},
 	{add: "track_user ann", change: "track_user bob", with: withTrack, except: inCluster},
 	{add: "track_password_file $DIR/a.txt", change: "track_password_file $DIR/b.txt", with: withTrack, except: inCluster},
-	{add: "track_run_as root", change: "track_run_as nobody", with: "track link lo", except: inCluster},                                                        // test/cluster runs programs
+	{add: "track_run_as root", change: "track_run_as nobody", with: "track /absent tcp / track_fall 1000", except: inCluster},                                  // a helper would stop virtual time, see test/cluster
 	{add: "announce route 112", with: "quorum_loss hold", except: append(refusals{{anyMember, "neighbours in that subnet", "write it as /32"}}, inCluster...)}, // test/cluster has a router
 	{add: "anycast 198.51.100.12", except: append(refusals{{anyMember, "anycast needs", "announce route TABLE"}}, inCluster...)},
 	{add: "timing vm", change: "timing wan", except: inCluster},
