@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"net/netip"
 	"os"
 	"path"
 	"regexp"
@@ -64,7 +65,8 @@ func (k *keepalived) withoutBalancer(b *block, argv []string) []string {
 	if rest == nil {
 		return nil
 	}
-	script, found := scriptText(rest[0])
+	program := programOf(rest)
+	script, found := scriptText(program)
 	text := strings.Join(rest, " ") + "\n" + script
 	switch lost := k.asksLostPage(text); {
 	case k.mentionsBalancer(path.Base(rest[0])), lost && onlyAsksNetwork(rest):
@@ -73,10 +75,24 @@ func (k *keepalived) withoutBalancer(b *block, argv []string) []string {
 		return nil
 	case k.mentionsBalancer(text), lost:
 		k.notes.add(danger, b.at, b.subject(2), "it refers to the old balancer: if it fails without that, no node takes the addresses")
-	case !found && len(k.haproxy) > 0 && path.IsAbs(rest[0]) && !onlyAsksNetwork(rest):
+	case !found && len(k.haproxy) > 0 && path.IsAbs(program) && !onlyAsksNetwork(rest):
 		k.notes.add(danger, b.at, b.subject(2), "the program cannot be read here: if it fails without haproxy, no node takes the addresses")
 	}
 	return rest
+}
+
+var launcher = regexp.MustCompile(`^((ba|da|k|z)?sh|python[\d.]*|perl|ruby|env|sudo|timeout|nice)$`)
+
+// programOf returns the file that does the work of a command, such as the script in `bash FILE`.
+func programOf(argv []string) string {
+	if launcher.MatchString(path.Base(argv[0])) {
+		for _, arg := range argv[1:] {
+			if file, _, _ := strings.Cut(arg, " "); path.IsAbs(file) && !launcher.MatchString(path.Base(file)) {
+				return file
+			}
+		}
+	}
+	return argv[0]
 }
 
 // scriptText returns the text of a program, which is empty for a binary, and whether it is there.
@@ -103,9 +119,18 @@ func (k *keepalived) asksLostPage(text string) bool {
 	ports, pages := k.inHaproxy(boundPort), k.inHaproxy(ownPage)
 	return slices.ContainsFunc(localTarget.FindAllStringSubmatch(text, -1), func(m []string) bool {
 		port := cmp.Or(m[2], map[string]string{"https": "443"}[m[1]], "80")
-		served := func(s *service) bool { return strings.HasSuffix(s.listen, ":"+port) && s.hasKeyword("serve_standby") }
+		served := func(s *service) bool {
+			return strings.HasSuffix(s.listen, ":"+port) && s.hasKeyword("serve_standby") && !k.needsHolder(s)
+		}
 		return ports[port] && (pages[m[3]] || !slices.ContainsFunc(k.to.services, served))
 	})
+}
+
+// needsHolder reports whether servers of s reply to the holder, so that verify removes its serve_standby.
+func (k *keepalived) needsHolder(s *service) bool {
+	source, err := netip.ParseAddr(s.value("source"))
+	return k.to.hasAddress(source) || err != nil && s.hasKeyword("transparent") ||
+		slices.ContainsFunc(s.routes, func(r route) bool { return k.needsHolder(r.to) })
 }
 
 // inHaproxy returns the values of a pattern's group in the lines of haproxy's file.

@@ -8,7 +8,8 @@ import (
 )
 
 func TestOnlyAPlainTestOfTheBalancerIsDroppedWithoutADanger(t *testing.T) {
-	const haproxy = "defaults\nmode http\nlisten web\nbind *:80\nstats uri /stats\nserver a 10.0.1.1:80\nlisten stats\nbind *:8404\nstats uri /\n"
+	const haproxy = "defaults\nmode http\nlisten web\nbind *:80\nstats uri /stats\nserver a 10.0.1.1:80\nlisten stats\nbind *:8404\nstats uri /\n" +
+		"listen transparent\nbind *:81\nsource 0.0.0.0 usesrc clientip\nserver a 10.0.1.1:80\n"
 	program := func(text string) string {
 		name := filepath.Join(t.TempDir(), "check")
 		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
@@ -33,6 +34,11 @@ func TestOnlyAPlainTestOfTheBalancerIsDroppedWithoutADanger(t *testing.T) {
 		{"/absent/check", "/absent/check", true},
 		{program("pidof haproxy"), "/check", true},
 		{program("curl localhost:8404"), "/check", true},
+		{"/bin/bash " + program("pidof haproxy"), "/check", true},
+		{"timeout 2 /bin/sh -c '" + program("pidof haproxy") + " now'", "now", true},
+		{"/usr/bin/python3 /absent/check", "/absent/check", true},
+		{"/bin/bash " + program("pg_isready"), "/check", false},
+		{"curl -f http://127.0.0.1:81/", "", true},
 		{program("pg_isready"), "/check", false},
 		{"curl -f http://127.0.0.1/", "127.0.0.1/", false},
 		{"curl -f http://127.0.0.1:8008/", ":8008/", false},
@@ -47,4 +53,9 @@ func TestOnlyAPlainTestOfTheBalancerIsDroppedWithoutADanger(t *testing.T) {
 			t.Errorf("want %+v, got\n%s%s", c, file, notes)
 		}
 	}
+}
+
+func TestZeroInAScriptMeansOne(t *testing.T) {
+	translation{"times", "interval 0; timeout 0", []string{"track_interval 1\n", "track_timeout 1\n"}}.
+		run(t, "keepalived.conf", instanceHead+"track_script {; s; }; }; vrrp_script s {; script /bin/true; ", "; }")
 }

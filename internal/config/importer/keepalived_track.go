@@ -155,6 +155,8 @@ func (k *keepalived) script(b *block) []string {
 			}
 		case name == "user":
 			named = strings.Fields(s.text(1))
+		case numbers[name] != nil && s.arg(1) == "0":
+			*numbers[name] = 1 // as keepalived corrects it
 		case numbers[name] != nil:
 			*numbers[name] = k.seconds(s)
 		case name == "init_fail", name == "weight": // a node starts as failed
