@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -169,11 +170,11 @@ func parseNetwork(text string) (netip.Prefix, bool) {
 	}
 	bits := addr.BitLen()
 	if m, err := netip.ParseAddr(mask); err == nil && m.Is4() {
-		bits = 0
-		for raw := m.As4(); bits < 32 && raw[bits/8]&(0x80>>(bits%8)) != 0; {
-			bits++
+		ones, size := net.IPMask(m.AsSlice()).Size()
+		if size == 0 { // it has gaps, like a router's wildcard mask 0.0.0.255
+			return netip.Prefix{}, false
 		}
-		mask = ""
+		bits, mask = ones, ""
 	}
 	if mask != "" {
 		p, err := netip.ParsePrefix(text)
@@ -181,6 +182,20 @@ func parseNetwork(text string) (netip.Prefix, bool) {
 	}
 	p, err := addr.Prefix(bits)
 	return p, err == nil
+}
+
+var mappedIPv4 = netip.MustParsePrefix("::ffff:0:0/96")
+
+// matchedBy returns the clients in a network. haproxy also looks for IPv4 clients in IPv6 networks,
+// by their mapped address.
+func matchedBy(n netip.Prefix) []netip.Prefix {
+	switch {
+	case n.Addr().Is4In6():
+		return []netip.Prefix{netip.PrefixFrom(n.Addr().Unmap(), n.Bits()-mappedIPv4.Bits())}
+	case n.Overlaps(mappedIPv4):
+		return []netip.Prefix{n, netip.PrefixFrom(netip.IPv4Unspecified(), 0)}
+	}
+	return []netip.Prefix{n}
 }
 
 // listName is the name of the access list of a service.

@@ -141,7 +141,9 @@ func (t *test) add(method, value string, ignoreCase bool) bool {
 		return value == "1"
 	case ofSource:
 		network, ok := parseNetwork(value)
-		t.networks[network] = true
+		for _, n := range matchedBy(network) {
+			t.networks[n] = true
+		}
 		return ok
 	case ofPort:
 		port, err := strconv.Atoi(value)

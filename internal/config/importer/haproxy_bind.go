@@ -61,7 +61,7 @@ func (p *proxy) addresses(s *statement, text string) (all []listener) {
 	case strings.HasPrefix(host, "/"):
 		return []listener{{listen: host}}
 	}
-	if host == "" {
+	if host == "" || host == "0.0.0.0" {
 		host = "*"
 	}
 	first, last, err := parsePorts(port)
@@ -75,7 +75,7 @@ func (p *proxy) addresses(s *statement, text string) (all []listener) {
 		return nil
 	}
 	for n := first; n <= last; n++ {
-		all = append(all, listener{listen: fmt.Sprintf("%s:%d", strings.Replace(host, "0.0.0.0", "*", 1), n), port: n})
+		all = append(all, listener{listen: fmt.Sprintf("%s:%d", host, n), port: n})
 	}
 	return all
 }

@@ -52,6 +52,10 @@ func (p *proxy) oldHeader(s *statement) {
 // header keeps a rule for `http_forwarded`, for `header`, or for both.
 func (p *proxy) header(r headerRule) {
 	r.name = strings.TrimSuffix(r.name, ":")
+	allows := func(s *statement) bool { return s.arg(0) == r.from.arg(0) && s.arg(1) == "allow" }
+	if slices.ContainsFunc(p.ruleLines, allows) {
+		p.note(missing, r.from.at, r.from.subject(3), "this now also applies to the requests that an `http-request allow` above it has let pass")
+	}
 	_, why := p.penRule(r)
 	switch name := strings.ToLower(r.name); {
 	case !r.response && (name == forwardedFor || name == forwardedProto):

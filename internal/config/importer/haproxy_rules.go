@@ -216,6 +216,9 @@ func decide(rules []*rule, q request) (d decision) {
 		case r.answer == toHTTPS && q.tls:
 			r.report(danger, "`redirect https` applies to clients without TLS, so the others are served now")
 		case r.answer != "":
+			if d.strip != "" && (r.answer == toHTTPS || strings.Contains(r.answer, "$path")) {
+				r.report(danger, "a redirect has the path that the client sent, including the prefix that an earlier rule cut off")
+			}
 			return decision{outcome{answer: r.answerFor(diverted)}, r}
 		default:
 			d.by, accepted, exception = r, 0, nil

@@ -57,6 +57,13 @@ func TestFormsOfConditions(t *testing.T) {
 		{"no default", "frontend g; bind :81; use_backend b if { path /b }", []string{"route * g-503\n", "!warning"}},
 		{"loop", "use_backend b if { hdr_beg(host) w }; default_backend c; backend c; redirect location https://w.org/ code 301", []string{"redirect to https://w.org/ 302\n", "may loop"}},
 		{"too many services", redirects.String() + "http-request deny if { path /x }", []string{"route * a\n", "route *=/x f-403\n", "256 services"}},
+		{"all of IPv6", "http-request deny if { path /x } { src ::/0 }", []string{"route *=/x f-403\n", "!danger"}},
+		{"mapped address", "http-request deny if { src ::ffff:10.0.0.0/104 } !{ src 10.1.0.0/16 }", []string{"permit 10.1.0.0/16\nacl f deny 10.0.0.0/8\n", "!danger"}},
+		{"wildcard mask", "http-request deny if { path /x } !{ src 10.0.0.0/0.0.0.255 }", []string{"route *=/x f-403\n", "danger: http-request deny"}},
+		{"address that ends in zeros", "bind 10.0.0.0:81", []string{"listen 10.0.0.0:81\n"}},
+		{"header after allow", "http-request del-header A; http-request allow if { path /x }; http-request del-header B", []string{"warning: http-request del-header B", "!del-header A"}},
+		{"redirect after a cut", `http-request replace-path ^/a/(.*) /\1; http-request redirect prefix https://a.org if { path /x }`, []string{"danger: http-request redirect"}},
+		{"dispatch beside a server", "listen l; bind :81; dispatch 10.0.0.4:80; server s 10.0.0.3:80", []string{"danger: dispatch"}},
 		{"retry", "listen l; bind :81; server s 10.0.0.3:80; retry-on 503", []string{"danger: retry-on"}},
 		{"statistics at a port in use", "listen s; bind 127.0.0.9:80; stats uri /", []string{"!\nweb", `warning: "web 80" is left out`}},
 	} {

@@ -80,6 +80,9 @@ func (p *proxy) backendServers() (all []backendServer) {
 	for _, line := range p.servers {
 		s := line.statement
 		p.h.markTranslated(s.at)
+		if s.arg(1) == "dispatch" && len(p.servers) > 1 {
+			p.h.notes.add(danger, s.at, "dispatch", "this address now shares the new clients with the other servers")
+		}
 		first, count := 2, 1
 		prefix := ""
 		if s.arg(0) == "server-template" {
