@@ -98,7 +98,7 @@ func filesAt(path string, known *certIndex) (names []string, _ error) {
 		return []string{path}, nil
 	}
 	for _, e := range entries {
-		if name := e.Name(); !e.IsDir() && name[0] != '.' && slices.Contains(certificateSuffixes, filepath.Ext(name)) {
+		if name := e.Name(); e.Type()&^os.ModeSymlink == 0 && name[0] != '.' && slices.Contains(certificateSuffixes, filepath.Ext(name)) {
 			names = append(names, filepath.Join(path, name))
 		}
 	}

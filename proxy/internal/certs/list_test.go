@@ -105,6 +105,9 @@ func TestDirectoryIsFollowed(t *testing.T) {
 	s.presents("a.test", "localhost")
 	certtest.WriteFile(t, s.dir, "site.crt", added.PEM()[:100])
 	s.presents("b.test", "renamed")
+	if next, err := New(s.Store.log, sv, &Tickets{}, s.Store); err != nil || next.listed().byName["b.test"] == nil {
+		t.Errorf("a change of settings loses the certificate whose file is damaged (error: %v)", err)
+	}
 
 	away := filepath.Join(t.TempDir(), "away")
 	os.Rename(s.dir, away)

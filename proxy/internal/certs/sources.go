@@ -118,7 +118,8 @@ func (src *sources) load() (*bundle, error) {
 		return b, err
 	}
 	pair, faults, err := src.pair()
-	if src.fallback != nil && (errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)) {
+	// Any other error refuses the new settings, but a file of a directory would only be left out.
+	if err != nil && src.fallback != nil && (src.found || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)) {
 		b.warnings = append(b.warnings, fmt.Errorf("%w: it stays as it was read before", err))
 		pair, err, b.fromFallback = *src.fallback, nil, true
 	}
