@@ -74,7 +74,7 @@ func openForced(d *storage.Dir, log *slog.Logger) (*forcedChanges, error) {
 		all, err = decodeForced(b)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: the changes that were forced on this node can not be read: %w; without the file they are forgotten, and nothing else is", f.path, err)
+		return nil, fmt.Errorf("%s: the changes that were forced on this node cannot be read: %w; removing the file discards only those changes", f.path, err)
 	}
 	f.list.Store(&forcedList{commands: all})
 	if len(all) > 0 {
@@ -110,16 +110,16 @@ func decodeForced(b []byte) ([]state.Command, error) {
 	n := len(b) - 4
 	switch {
 	case len(b) > MaxForcedBytes:
-		return nil, fmt.Errorf("%d bytes are more than %d", len(b), MaxForcedBytes)
+		return nil, fmt.Errorf("%d bytes exceed the limit of %d", len(b), MaxForcedBytes)
 	case n < len(forcedMagic) || string(b[:len(forcedMagic)]) != forcedMagic:
-		return nil, errors.New("it is no such file")
+		return nil, errors.New("unknown file format")
 	case crc32.Checksum(b[:n], durable.Castagnoli) != binary.BigEndian.Uint32(b[n:]):
 		return nil, errors.New("its checksum is wrong")
 	}
 	var all []state.Command
 	for b = b[len(forcedMagic):n]; len(b) > 0; {
 		if len(b) < 4 || uint64(len(b)-4) < uint64(binary.BigEndian.Uint32(b)) {
-			return nil, errors.New("it ends within a change")
+			return nil, errors.New("it is truncated in the middle of a change")
 		}
 		size := int(binary.BigEndian.Uint32(b))
 		c, err := state.Decode(b[4 : 4+size])

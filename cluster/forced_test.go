@@ -74,8 +74,8 @@ func TestForcedChangesThatAreDamagedAreNamed(t *testing.T) {
 		name, want string
 		b          []byte
 	}{
-		{"empty", "it is no such file", nil},
-		{"another file", "it is no such file", []byte("something else altogether")},
+		{"empty", "unknown file format", nil},
+		{"another file", "unknown file format", []byte("something else altogether")},
 		{"cut", "its checksum is wrong", good[:len(good)-5]},
 		{"a bit", "its checksum is wrong", flipped},
 	} {
@@ -90,7 +90,7 @@ func TestForcedChangesThatAreDamagedAreNamed(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer d.Close()
-			want := path + ": the changes that were forced on this node can not be read: " + c.want + "; without the file they are forgotten, and nothing else is"
+			want := path + ": the changes that were forced on this node cannot be read: " + c.want + "; removing the file discards only those changes"
 			if _, err := openForced(d, slog.New(slog.DiscardHandler)); err == nil || err.Error() != want {
 				t.Errorf("got  %v\nwant %s", err, want)
 			}

@@ -18,7 +18,7 @@ type peerList struct {
 
 // errNotJoined refuses a new list before the node has joined: the list decides who bootstraps, and
 // two lists could yield two clusters.
-var errNotJoined = errors.New("this node is not part of a cluster yet, and the list that it was started with is the one that it forms it by")
+var errNotJoined = errors.New("this node is not part of a cluster yet, and uses the peers that it was started with until it is")
 
 // SetPeers replaces Config.Peers and Config.Preempt while the node runs. The lease
 // is not touched. This node's own address stays what it is, also if it is not

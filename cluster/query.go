@@ -25,7 +25,7 @@ const (
 )
 
 // ErrOldNode says that a node runs a program that can not do what it is asked.
-var ErrOldNode = errors.New("it runs a version that can not be asked for this: upgrade it")
+var ErrOldNode = errors.New("it runs a version that cannot be asked for this: upgrade it")
 
 // Query sends a request to a node, given by name, id or address, whose Config.AnswerQuery answers
 // it. It takes three seconds at most. After an error it is unknown whether the node acted on it.
@@ -48,7 +48,7 @@ func (n *Node) Query(ctx context.Context, node, what string) ([]byte, error) {
 
 func (n *Node) answerQuery(ctx context.Context, what string) ([]byte, error) {
 	if n.cfg.AnswerQuery == nil {
-		return nil, errors.New("nobody answers questions here")
+		return nil, errors.New("this node does not answer queries")
 	}
 	return n.cfg.AnswerQuery(ctx, what)
 }
@@ -77,7 +77,7 @@ func sendQuery(ctx context.Context, streams transport.Streams, m MemberStatus, w
 	case err != nil:
 		return nil, err
 	case r.Reply == nil || r.Reply.Query == nil:
-		return nil, errors.New("its answer makes no sense")
+		return nil, errors.New("its reply is invalid")
 	case r.Reply.Query.Err != "":
 		return nil, errors.New(transport.Sanitize(r.Reply.Query.Err))
 	}

@@ -42,7 +42,7 @@ func (u *unreplicatedClients) encode() []byte {
 	}
 	b, err := c.Append(nil)
 	if err == nil && len(b) > maxUnreplicatedBytes {
-		err = fmt.Errorf("%d bytes are more than %d", len(b), maxUnreplicatedBytes)
+		err = fmt.Errorf("%d bytes exceed the limit of %d", len(b), maxUnreplicatedBytes)
 	}
 	if err != nil {
 		u.log.Warn("the latest clients are not handed over", "err", err)

@@ -111,7 +111,7 @@ var errUsage = errors.New("impossible numbers")
 
 func parseUsage(b []byte) (u usage, err error) {
 	if len(b) > maxUsageSize {
-		return nil, fmt.Errorf("%d bytes are more than %d", len(b), maxUsageSize)
+		return nil, fmt.Errorf("%d bytes exceed the limit of %d", len(b), maxUsageSize)
 	}
 	if err := json.Unmarshal(b, &u); err != nil {
 		return nil, err

@@ -42,9 +42,9 @@ func TestAFileOfCountriesThatIsNoGood(t *testing.T) {
 	s.start()
 	eventually(t, "running", func() bool { s.Proxy.mu.Lock(); defer s.Proxy.mu.Unlock(); return s.base != nil })
 	for file, want := range map[string]string{
-		bad:                           "is no database of MaxMind's kind",
+		bad:                           "is not a MaxMind database",
 		filepath.Join(dir, "missing"): "no such file or directory",
-		dir:                           "is no plain file",
+		dir:                           "is not a regular file",
 	} {
 		if err := asked(file); err == nil || !strings.Contains(err.Error(), "geoip_db: read "+file+": ") || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", file, err, want)

@@ -179,7 +179,7 @@ func TestProgramsRunOnlyWhereTheyAreAllowed(t *testing.T) {
 		t.Errorf("got %s, %+v", got, s.Servers("")[0])
 	}
 	s.AllowPrograms([]string{"/bin/false"})
-	s.saysDown(0, "exit status 1, without a word")
+	s.saysDown(0, "exit status 1, with no output")
 }
 
 // TestEmergencyServerStandsForAllThatAreDown: it is there for that.

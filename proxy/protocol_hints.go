@@ -56,9 +56,9 @@ var tlsRecordPrefix = []byte{0x16, 0x03}
 func httpHint(err error, sent []byte) (hint string) {
 	switch {
 	case isHandshakeRecord(sent):
-		return "they speak TLS; for a service that passes it through, take http (-H) away"
+		return "they speak TLS; for a service that passes it through, remove http (-H)"
 	case timedOut(err) && len(sent) == 0:
-		return "they wait for the server to speak first, as with SMTP or MySQL; for such a service, take http (-H) away"
+		return "they wait for the server to speak first, as with SMTP or MySQL; for such a service, remove http (-H)"
 	}
 	return ""
 }
@@ -66,7 +66,7 @@ func httpHint(err error, sent []byte) (hint string) {
 // tlsHint returns the hint, if any, for a failed client handshake.
 func tlsHint(err error) (hint string) {
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		return "they do not speak TLS; for a service in the clear, take ssl_certificate (-E) away"
+		return "they do not speak TLS; for a plaintext service, remove ssl_certificate (-E)"
 	}
 	return ""
 }

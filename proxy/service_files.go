@@ -61,7 +61,7 @@ func InspectFiles(sv *state.Service) []FileFault {
 	}
 	if dir := sv.HTTP.ACMEDir; dir != "" {
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-			all = append(all, FileFault{Option: state.OptACMEDir, Warning: true, Err: fmt.Errorf("%s is no directory: this node has no challenges of its own", dir)})
+			all = append(all, FileFault{Option: state.OptACMEDir, Warning: true, Err: fmt.Errorf("%s is not a directory: this node has no challenges of its own", dir)})
 		}
 	}
 	return all
@@ -160,7 +160,7 @@ func readErrorPage(name string) (*http1.Response, error) {
 		return nil, err
 	}
 	if bytes.HasPrefix(body, []byte("HTTP/1.")) {
-		return nil, fmt.Errorf("%s begins with the head of an answer: remove all up to the first empty line", name)
+		return nil, fmt.Errorf("%s begins with HTTP response headers: remove everything up to the first empty line", name)
 	}
 	kind := http.DetectContentType(body)
 	switch strings.ToLower(filepath.Ext(name)) {

@@ -313,18 +313,18 @@ func TestTLSBadFilesChangeNothing(t *testing.T) {
 		want   string
 	}{
 		{state.OptTLSCertificate, in("none"), "read " + in("none") + ": no such file or directory"},
-		{state.OptTLSCertificate, s.dir, "read " + s.dir + ": is no plain file"},
+		{state.OptTLSCertificate, s.dir, "read " + s.dir + ": is not a regular file"},
 		{state.OptTLSCertificate, in("long"), "read " + in("long") + ": is longer than 4194304 bytes"},
 		{state.OptTLSCertificate, in("text"), "certificate " + in("text") + ": has no PEM block CERTIFICATE"},
 		{state.OptTLSCertificate, in("leaf.pem"), "key " + in("leaf.pem") + ": has no PEM block PRIVATE KEY"},
 		{state.OptTLSKey, in("other.key"), "certificate " + in("cert.pem") + " with key " + in("other.key") + ": tls: private key does not match public key"},
-		{state.OptTLSKey, in("locked.key"), "key " + in("locked.key") + ": is encrypted, and nobody is there to ask for the password; store it without one"},
+		{state.OptTLSKey, in("locked.key"), "key " + in("locked.key") + ": is encrypted, and pen cannot prompt for a password; store it without one"},
 		{state.OptTLSKey, in("none"), "read " + in("none") + ": no such file or directory"},
 		{state.OptTLSCAFile, in("text"), "authority " + in("text") + ": has no PEM block CERTIFICATE"},
 		{state.OptTLSCAFile, in("bad.pem"), "authority " + in("bad.pem") + ": certificate 1: x509: malformed certificate"},
 		{state.OptTLSCAPath, in("none"), "read " + in("none") + ": no such file or directory"},
 		{state.OptTLSCAPath, empty, "read " + empty + ": no file in it has a certificate"},
-		{state.OptTLSSNIPath, in("text"), "ssl_sni_path: read " + in("text") + ": is no directory"},
+		{state.OptTLSSNIPath, in("text"), "ssl_sni_path: read " + in("text") + ": is not a directory"},
 		{state.OptTLSCiphers, "RC4:!aNULL", `ssl_ciphers: ciphers "RC4:!aNULL" leave none for TLS 1.2; there are ECDHE-ECDSA-AES128-GCM-SHA256 `},
 	} {
 		view, err := s.machine.View().Preview(state.Command{Ops: []state.Op{state.Set{Option: c.option, Value: state.Text(c.value)}}})

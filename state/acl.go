@@ -104,7 +104,7 @@ func (e ACLEntry) normalize() (ACLEntry, error) {
 	}
 	ones, ok := e.PrefixLen()
 	if !ok && e.Addr.Is6() {
-		return e, fmt.Errorf("mask %v is no prefix", e.Mask)
+		return e, fmt.Errorf("mask %v is not a prefix", e.Mask)
 	}
 	if e.Addr.Is4In6() && ones >= 96 {
 		e.Addr, e.Mask = e.Addr.Unmap(), Netmask(ones-96, 32)

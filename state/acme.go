@@ -62,14 +62,14 @@ func ParseACMEName(text string) (string, error) {
 	case strings.Contains(name, "*"):
 		return "", errors.New("a wildcard needs a DNS challenge, which pen does not answer: list the names, or use ssl_certificate")
 	case strings.ContainsAny(name, "/:,_"):
-		return "", errors.New("a host name has only letters, digits, hyphens and dots; put blanks between names")
+		return "", errors.New("a host name has only letters, digits, hyphens and dots; separate names with spaces")
 	}
 	return name, checkPatternName(name)
 }
 
 func checkACMEName(name string) error {
 	if canonical, err := ParseACMEName(name); name != "" && (err != nil || canonical != name) {
-		return fmt.Errorf("%q is no host name in canonical form", name)
+		return fmt.Errorf("%q is not a host name in canonical form", name)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (d *viewDraft) putCertificate(o PutCertificate) error {
 	case found:
 		all[i] = o.Certificate
 	case len(all) == MaxCertificates:
-		return fmt.Errorf("%d certificates are the most", MaxCertificates)
+		return fmt.Errorf("at most %d certificates are allowed", MaxCertificates)
 	default:
 		all = slices.Insert(all, i, o.Certificate)
 	}

@@ -84,7 +84,7 @@ func (d *viewDraft) addService(o AddService) error {
 		return nil
 	}
 	if len(d.view.Services) >= MaxServices {
-		return fmt.Errorf("%d services are the most, counting the one called %s", MaxServices, DefaultService)
+		return fmt.Errorf("at most %d services are allowed, counting the one called %s", MaxServices, DefaultService)
 	}
 	d.putService(len(d.view.Services), newService(o.Service, d.view.nextID()))
 	return nil
@@ -99,7 +99,7 @@ func checkName(name string) error {
 		switch {
 		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c == '.', c == '_', c == '-':
 		default:
-			return fmt.Errorf("name %q has other characters than letters, digits and . _ -", name)
+			return fmt.Errorf("name %q has characters other than letters, digits and . _ -", name)
 		}
 	}
 	return nil
@@ -283,7 +283,7 @@ func (d *viewDraft) appendACL(o AppendACL) error {
 	}
 	l := &d.view.ACL[o.List]
 	if len(l.Entries) >= MaxACLEntries {
-		return fmt.Errorf("%d entries are the most", MaxACLEntries)
+		return fmt.Errorf("at most %d entries are allowed", MaxACLEntries)
 	}
 	// The backing array is shared with earlier views, which do not see beyond their own length. So
 	// a list built by many commands is not copied for each. Only one draft at a time may append in

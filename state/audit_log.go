@@ -121,6 +121,6 @@ func (c *Change) code(w *coder) {
 		r.op(&o)
 	}
 	if r.err != nil || c.More < 0 {
-		w.fail("a change that can not be read: %v", r.err)
+		w.fail("a change that cannot be read: %v", r.err)
 	}
 }

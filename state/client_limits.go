@@ -34,7 +34,7 @@ func ParseRate(text string) (Rate, error) {
 	n, fine := parseCount(count, maxConns)
 	seconds, good := parseCount(time, maxRateSeconds)
 	if !ok || !fine || !good {
-		return Rate{}, fmt.Errorf("%q is no N/SECONDS, such as 100/10", text)
+		return Rate{}, fmt.Errorf("%q is not N/SECONDS, such as 100/10", text)
 	}
 	return Rate{n, seconds}, nil
 }

@@ -68,7 +68,7 @@ func (d Discovery) String() string {
 // CheckDNSName returns an error unless name can be looked up. It may end with a dot.
 func CheckDNSName(name string) error {
 	if name = strings.TrimSuffix(name, "."); len(name) > MaxHostName {
-		return fmt.Errorf("a name has %d characters at most", MaxHostName)
+		return fmt.Errorf("a name has at most %d characters", MaxHostName)
 	}
 	return checkLabels(name)
 }
@@ -76,7 +76,7 @@ func CheckDNSName(name string) error {
 func (d Discovery) check() error {
 	switch {
 	case d.First < 0 || d.Last < d.First || d.Last >= MaxServers:
-		return fmt.Errorf("slots are no range within 0..%d", MaxServers-1)
+		return fmt.Errorf("slots are not a range within 0..%d", MaxServers-1)
 	case int(d.Family) >= len(Families):
 		return fmt.Errorf("there is no family %d", d.Family)
 	case min(d.Soft, d.Hard, d.Weight, d.Prio) < 0 || max(d.Soft, d.Hard, d.Weight, d.Prio) > math.MaxInt32:
@@ -149,7 +149,7 @@ func (d *viewDraft) setDiscovery(o SetDiscovery) error {
 	}
 	s.trimSlots() // while it still counts as a service with a discovery
 	if s.Discoveries.set(o); len(s.Discoveries) > MaxDiscoveries {
-		return fmt.Errorf("%d names are the most for one service", MaxDiscoveries)
+		return fmt.Errorf("at most %d names are allowed for one service", MaxDiscoveries)
 	}
 	s.trimSlots()
 	return nil

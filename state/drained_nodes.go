@@ -47,7 +47,7 @@ func (d *viewDraft) setNode(o SetNode) error {
 			d.view.drained = nil // as in a state that never had any
 		}
 	case len(d.view.drained) == MaxNodes:
-		return fmt.Errorf("%d drained nodes are the most", MaxNodes)
+		return fmt.Errorf("at most %d nodes can be drained", MaxNodes)
 	default:
 		d.view.drained = slices.Insert(slices.Clone(d.view.drained), i, o.Node)
 	}

@@ -30,7 +30,7 @@ func (c Command) Append(b []byte) ([]byte, error) {
 		w.op(&o)
 	}
 	if n := len(w.buf) - len(b); w.err == nil && n > MaxCommand {
-		w.fail("%d bytes are more than %d", n, MaxCommand)
+		w.fail("%d bytes exceed the limit of %d", n, MaxCommand)
 	}
 	if w.err != nil {
 		return b, fmt.Errorf("encode command: %w", w.err)
@@ -50,7 +50,7 @@ func Decode(b []byte) (Command, error) {
 
 func decode(b []byte) (c Command, err error) {
 	if len(b) > MaxCommand {
-		return c, fmt.Errorf("%d bytes are more than %d", len(b), MaxCommand)
+		return c, fmt.Errorf("%d bytes exceed the limit of %d", len(b), MaxCommand)
 	}
 	r := &coder{buf: b, reading: true}
 	var version uint8

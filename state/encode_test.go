@@ -141,7 +141,7 @@ func TestDecodeRefuses(t *testing.T) {
 		{"unknown address", "\x01\x00\x00\x01\x0a\x01\x01\x05", "unknown kind 5"},
 		{"too many operations", "\x01\x00\x00\x81\x80\x40", "more than 1048576"},
 		{"long text", "\x01\x00\x81\x20", "more than 4096"},
-		{"too long", "\x01" + strings.Repeat("\x00", MaxCommand), "are more than"},
+		{"too long", "\x01" + strings.Repeat("\x00", MaxCommand), "exceed the limit"},
 	} {
 		if _, err := Decode([]byte(c.b)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
@@ -164,7 +164,7 @@ func TestAppendRefuses(t *testing.T) {
 		{"no value", Command{Ops: []Op{Set{"", OptTimeout, Value{}}}}, "got nothing"},
 		{"an unknown option", Command{Ops: []Op{Set{"", 99, Int(1)}}}, "unknown option 99"},
 		{"no operation", Command{Ops: []Op{nil}}, "no operation"},
-		{"a command that is too long", Command{Ops: []Op{SetSeed{make([]byte, MaxCommand)}}}, "more than"},
+		{"a command that is too long", Command{Ops: []Op{SetSeed{make([]byte, MaxCommand)}}}, "exceed the limit"},
 	} {
 		b, err := c.c.Append([]byte("x"))
 		if err == nil || !strings.Contains(err.Error(), c.want) || string(b) != "x" {

@@ -83,9 +83,9 @@ func (r HeaderRule) Check() error {
 	case r.Action > HeaderRemove:
 		return errors.New("unknown action")
 	case !isToken(r.Name) || len(r.Name) > maxHeaderName:
-		return fmt.Errorf("%.140q is no header name: it has up to %d letters, digits and '-', and no colon", r.Name, maxHeaderName)
+		return fmt.Errorf("%.140q is not a valid header name: it has up to %d letters, digits and '-', and no colon", r.Name, maxHeaderName)
 	case slices.Contains(connectionHeaders, name):
-		return fmt.Errorf("%s is about the framing or the connection, which no rule may change", r.Name)
+		return fmt.Errorf("%s controls the framing or the connection, which no rule may change", r.Name)
 	case name == "host" && !r.Response && (r.Action == HeaderAdd || r.Action == HeaderRemove):
 		return errors.New("a request has exactly one Host: use set")
 	case hasValue && r.Value == "":
@@ -93,9 +93,9 @@ func (r HeaderRule) Check() error {
 	case !hasValue && r.Value != "":
 		return fmt.Errorf("%s is removed whatever its value is: leave that out", r.Name)
 	case len(r.Value) > maxHeaderValue:
-		return fmt.Errorf("a value has %d bytes at most", maxHeaderValue)
+		return fmt.Errorf("a value has at most %d bytes", maxHeaderValue)
 	case strings.TrimSpace(r.Value) != r.Value || strings.Contains(" "+r.Value, " #"):
-		return errors.New("a value has no blanks around it, and no word that begins with #, which starts a comment in a file")
+		return errors.New("a value has no spaces around it, and no word that begins with #, which starts a comment in a file")
 	}
 	_, err := SplitHeaderValue(r.Value)
 	return cmp.Or(checkText(r.Value), err)
@@ -197,7 +197,7 @@ func (d *viewDraft) setHeader(o SetHeader) error {
 		return err
 	}
 	if s.Headers = s.Headers.with(o.Rule); len(s.Headers) > MaxHeaderRules {
-		return fmt.Errorf("%d header rules are the most", MaxHeaderRules)
+		return fmt.Errorf("at most %d header rules are allowed", MaxHeaderRules)
 	}
 	return nil
 }

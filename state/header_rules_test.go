@@ -39,7 +39,7 @@ func TestRulesForOneHeaderReplaceOrFollowEachOther(t *testing.T) {
 func TestHeaderRulesThatAreRefused(t *testing.T) {
 	for line, want := range map[string]string{
 		"set Content-Length 1": "framing", "remove transfer_encoding": "framing", "add Connection x": "framing", "set Upgrade h2c": "framing",
-		"remove Host": "exactly one", "add Host a": "exactly one", "set A: b": "no header name", "set A": "needs a value", "remove A b": "leave that out",
+		"remove Host": "exactly one", "add Host a": "exactly one", "set A: b": "not a valid header name", "set A": "needs a value", "remove A b": "leave that out",
 		"set A b\r\nC: d": "control character", "set A $clint": "unknown variable $clint", "set A 5$": "unknown variable $:", "set A b #c": "comment",
 		"set A " + strings.Repeat("b", 4000): "3800 bytes",
 	} {

@@ -37,7 +37,7 @@ func TestHealthOfAServer(t *testing.T) {
 		d    Down
 		want string
 	}{
-		{Down{-1, ""}, "before the beginning of time"},
+		{Down{-1, ""}, "a negative time"},
 		{Down{0, "why"}, "a reason and no time"},
 		{Down{1, strings.Repeat("x", MaxReason+1)}, "longer than 512"},
 		{Down{1, "a\nb"}, "control character"},

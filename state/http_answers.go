@@ -48,7 +48,7 @@ func (r Redirect) checkURL() error {
 	u, err := url.Parse(r.URL)
 	switch {
 	case len(r.URL) > maxRedirectURL:
-		return fmt.Errorf("a URL has %d characters at most", maxRedirectURL)
+		return fmt.Errorf("a URL has at most %d characters", maxRedirectURL)
 	case strings.Contains(r.URL, "$"):
 		return errors.New("the only variable is " + pathVariable + ", at the end of the URL; write %24 for a dollar sign")
 	case strings.ContainsFunc(r.URL, func(r rune) bool { return r <= ' ' || r > '~' }):
@@ -101,7 +101,7 @@ type Status int
 func ParseStatus(text string) (Status, error) {
 	n, _ := strconv.Atoi(text)
 	if text != "" && (n < 200 || n > 599 || len(text) != 3) {
-		return 0, fmt.Errorf("%.20q is no status from 200 to 599", text)
+		return 0, fmt.Errorf("%.20q is not a status from 200 to 599", text)
 	}
 	return Status(n), nil
 }
@@ -120,7 +120,7 @@ func (h *HTTP) AnswersAll() bool { return h.Respond != 0 || h.RedirectTo.URL != 
 // CheckCookieName returns an error if name is neither empty nor valid for a cookie.
 func CheckCookieName(name string) error {
 	if name != "" && (!isToken(name) || len(name) > 64) {
-		return fmt.Errorf("%.80q is no cookie name: it has up to 64 letters, digits, '-', '_' and '.'", name)
+		return fmt.Errorf("%.80q is not a valid cookie name: it has up to 64 letters, digits, '-', '_' and '.'", name)
 	}
 	return nil
 }

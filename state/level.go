@@ -106,7 +106,7 @@ func (v *View) checkLevel(o Op) error {
 		need = 3
 	}
 	if need > v.Level() {
-		return fmt.Errorf("that is of state level %d, and the state is at %d: not all nodes are new enough", need, v.Level())
+		return fmt.Errorf("that needs state level %d, and the state is at %d: not all nodes are new enough", need, v.Level())
 	}
 	return nil
 }

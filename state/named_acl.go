@@ -92,7 +92,7 @@ func (d *viewDraft) appendNamedACL(o AppendNamedACL) error {
 	}
 	i, found := d.view.findNamed(o.Name)
 	if !found && len(d.view.Named) >= MaxNamedACLs {
-		return fmt.Errorf("%d access lists with a name are the most", MaxNamedACLs)
+		return fmt.Errorf("at most %d named access lists are allowed", MaxNamedACLs)
 	}
 	d.makeNamedWritable()
 	if !found {
@@ -100,7 +100,7 @@ func (d *viewDraft) appendNamedACL(o AppendNamedACL) error {
 	}
 	l := &d.view.Named[i]
 	if len(l.Entries) >= MaxACLEntries {
-		return fmt.Errorf("%d entries are the most", MaxACLEntries)
+		return fmt.Errorf("at most %d entries are allowed", MaxACLEntries)
 	}
 	l.Entries = append(l.Entries, e) // see appendACL
 	return nil

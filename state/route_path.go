@@ -90,7 +90,7 @@ func checkPatternPath(text string) error {
 	case strings.Contains(text, "//"), strings.Contains(text+"/", "/./"), strings.Contains(text+"/", "/../"):
 		return errors.New("a path has no //, /./ or /../")
 	case len(strings.TrimSuffix(text, "/")) > maxPatternPath:
-		return fmt.Errorf("a path has %d characters at most", maxPatternPath)
+		return fmt.Errorf("a path has at most %d characters", maxPatternPath)
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func SplitPattern(pattern string) (name, path string) {
 // that no request could match is an error.
 func ParsePattern(text string) (string, error) {
 	if strings.Contains(text, "://") {
-		return "", errors.New("that is a URL: leave out what stands before the name")
+		return "", errors.New("that is a URL: remove the scheme")
 	}
 	name, path := SplitPattern(text)
 	name = strings.TrimSuffix(name, ".")
@@ -114,7 +114,7 @@ func checkPatternName(name string) error {
 	case strings.ContainsFunc(host, func(r rune) bool { return r > '~' }):
 		return errors.New("clients send such a name in its ASCII form, which begins with xn--")
 	case len(name) > MaxHostName:
-		return fmt.Errorf("a name has %d characters at most", MaxHostName)
+		return fmt.Errorf("a name has at most %d characters", MaxHostName)
 	}
 	return checkLabels(host)
 }
@@ -138,7 +138,7 @@ func (d *viewDraft) setRoute(o SetRoute) error {
 		return err
 	}
 	if s.Routes.set(pattern, o.route()); len(s.Routes) > MaxRoutes {
-		return fmt.Errorf("%d routes are the most", MaxRoutes)
+		return fmt.Errorf("at most %d routes are allowed", MaxRoutes)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func (d *viewDraft) checkSeed(i IfSeed) error {
 
 func (d *viewDraft) setSeed(s SetSeed) error {
 	if len(s.Seed) > MaxCommand {
-		return fmt.Errorf("%d bytes are more than %d", len(s.Seed), MaxCommand)
+		return fmt.Errorf("%d bytes exceed the limit of %d", len(s.Seed), MaxCommand)
 	}
 	d.view.Seed = append([]byte(nil), s.Seed...)
 	d.changed = true

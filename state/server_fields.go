@@ -169,7 +169,7 @@ func (s *Server) check() error {
 		return fmt.Errorf("backup: unknown %v", s.Backup)
 	}
 	if t := min(s.FailedAt, s.OutUntil); t < 0 {
-		return fmt.Errorf("mark: %d is before the beginning of time", t)
+		return fmt.Errorf("mark: %d is a negative time", t)
 	}
 	return cmp.Or(s.Down.check(), s.Silent.check())
 }
@@ -177,7 +177,7 @@ func (s *Server) check() error {
 func (d Down) check() error {
 	switch {
 	case d.Since < 0:
-		return fmt.Errorf("down: %d is before the beginning of time", d.Since)
+		return fmt.Errorf("down: %d is a negative time", d.Since)
 	case d.Since == 0 && d.Reason != "":
 		return errors.New("down: a reason and no time")
 	case len(d.Reason) > MaxReason:

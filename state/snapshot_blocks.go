@@ -79,7 +79,7 @@ func newBlockReader(r io.Reader) (*blockReader, error) {
 		return nil, fmt.Errorf("header: %w", err)
 	}
 	if string(head[:len(snapshotMagic)]) != snapshotMagic {
-		return nil, errors.New("header: this is no snapshot of pen")
+		return nil, errors.New("header: not a pen snapshot")
 	}
 	if v := binary.LittleEndian.Uint32(head[len(snapshotMagic):]); v != snapshotVersion {
 		return nil, fmt.Errorf("header: version %d, this program knows %d", v, snapshotVersion)

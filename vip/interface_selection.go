@@ -95,10 +95,10 @@ func subnetOf(a Address, links []link, have []kernelAddr) (string, error) {
 	}
 	switch len(names) {
 	case 0:
-		return "", fmt.Errorf("vip %v: no interface has a subnet with this address; say dev INTERFACE", a)
+		return "", fmt.Errorf("vip %v: no interface has a subnet with this address; add `dev INTERFACE`", a)
 	case 1:
 		return names[0], nil
 	}
 	slices.Sort(names)
-	return "", fmt.Errorf("vip %v: %s have a subnet with this address; say dev INTERFACE", a, strings.Join(names, " and "))
+	return "", fmt.Errorf("vip %v: %s have a subnet with this address; add `dev INTERFACE`", a, strings.Join(names, " and "))
 }

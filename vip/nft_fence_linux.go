@@ -165,7 +165,7 @@ func (f *fence) build(left time.Duration, answer bool) error {
 		return err
 	}
 	if len(rules) != f.ruleCount {
-		return fmt.Errorf("make nftables table %s: somebody else changes it at this moment", f.inet.Name)
+		return fmt.Errorf("make nftables table %s: another program is changing it", f.inet.Name)
 	}
 	f.rules, f.generation, f.ownChanges, f.checkedAt = rules, gen, 0, time.Now()
 	return nil

@@ -73,7 +73,7 @@ func (h filterHook) attach(name string, program int, present []netlink.Filter) (
 	}
 	f := findFilter(present, name)
 	if f == nil {
-		return 0, errors.New("attach a tc filter: another program removes it at this moment")
+		return 0, errors.New("attach a tc filter: another program is removing it")
 	}
 	return f.Id, nil
 }

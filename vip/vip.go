@@ -190,7 +190,7 @@ func (c *Config) validate() error {
 		case ip.IsUnspecified(), ip.IsLoopback(), ip.IsMulticast(), ip == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
 			errs = append(errs, fmt.Errorf("vip %v: not a unicast address", a))
 		case ip.IsLinkLocalUnicast() && ip.Is6() && a.Link == "":
-			errs = append(errs, fmt.Errorf("vip %v: every interface has this subnet; say dev INTERFACE", a))
+			errs = append(errs, fmt.Errorf("vip %v: every interface has this subnet; add `dev INTERFACE`", a))
 		case seen[ip]:
 			errs = append(errs, fmt.Errorf("vip %v: given twice", a))
 		}

@@ -732,7 +732,7 @@ func TestWhatIsMissing(t *testing.T) {
 	}
 	b := l.host(12)
 	for vips, want := range map[string]string{
-		"10.77.0.1/24":           "vip 10.77.0.1/24: no interface has a subnet with this address; say dev INTERFACE",
+		"10.77.0.1/24":           "vip 10.77.0.1/24: no interface has a subnet with this address; add `dev INTERFACE`",
 		"10.9.0.100/24 dev eth7": "vip 10.9.0.100/24 dev eth7: no interface eth7",
 		"10.9.0.100/24 dev lo":   "vip 10.9.0.100/24 dev lo: lo is not an Ethernet interface",
 	} {

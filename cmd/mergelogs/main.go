@@ -77,7 +77,7 @@ func merge(args []string, stdout, stderr io.Writer) (err error) {
 			server, name, ok = strings.Cut(arg[1:], "]:")
 		}
 		if !ok || name == "" {
-			return fmt.Errorf("%q is no SERVER:LOG, such as 10.0.0.1:access.log", arg)
+			return fmt.Errorf("%q is not SERVER:LOG, such as 10.0.0.1:access.log", arg)
 		}
 		f, err := os.Open(name)
 		if err != nil {
@@ -100,12 +100,12 @@ func merge(args []string, stdout, stderr io.Writer) (err error) {
 		skipped++
 		fmt.Fprintf(rejected, "%s\n", line)
 		if *debug > 0 {
-			fmt.Fprintf(stderr, "mergelogs: %s:%d is no line of a web server: %q\n", name, number, line)
+			fmt.Fprintf(stderr, "mergelogs: %s:%d is not a web server log line: %q\n", name, number, line)
 		}
 	}
 	err = m.Run(stdout, pen, logs)
 	if skipped > 0 && *debug == 0 {
-		fmt.Fprintf(stderr, "mergelogs: %d lines are none of a web server; -d names them\n", skipped)
+		fmt.Fprintf(stderr, "mergelogs: %d lines are not web server log lines; -d lists them\n", skipped)
 	}
 	return err
 }

@@ -69,7 +69,7 @@ func checkService(ctx context.Context, words []string, out io.Writer) error {
 		return err
 	}
 	if !report.OK() {
-		return fmt.Errorf("with the words %q, in the folder of the program, it could not start", words)
+		return fmt.Errorf("the service could not start in the program's folder with the arguments %q", words)
 	}
 	return nil
 }

@@ -41,11 +41,11 @@ func (r *request) bugReport(ctx context.Context, files []string, stdout, stderr 
 		fmt.Fprintf(stderr, "penctl: bugreport: %v\n", err)
 		return unreachable
 	}
-	has := "what pen says of itself, its settings, and the log of two days"
+	has := "pen's status, its settings, and the log of two days"
 	if silent != nil {
 		fmt.Fprintf(stderr, "pen does not answer: %v\n", silent)
 		has = "the log of two days, and the network of this machine"
 	}
-	fmt.Fprintf(stdout, "%s has %s.\nKeys and passwords were removed; names and addresses are in it. Look at it before you give it away.\n", name, has)
+	fmt.Fprintf(stdout, "%s has %s.\nKeys and passwords were removed; names and addresses are in it. Review it before you share it.\n", name, has)
 	return done
 }

@@ -121,7 +121,7 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 	case r.words[0] == "bugreport":
 		return r.bugReport(ctx, r.words[1:], stdout, stderr)
 	case r.words[0] == "top" && len(r.words) > 1:
-		fmt.Fprintf(stderr, "penctl: %q is too much for top, which takes nothing\n", r.words[1])
+		fmt.Fprintf(stderr, "penctl: unexpected argument %q for top\n", r.words[1])
 		return unreachable
 	case r.words[0] == "top" && r.format != "json":
 		return r.top(ctx, stdout, stderr)
@@ -140,7 +140,7 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 	case err != nil:
 		fmt.Fprintln(stderr, err)
 		if preset == "" && !isAddress(r.Addr) {
-			fmt.Fprintf(stderr, "%s is no address, and %s, which is asked without one, is not there\n", r.Addr, defaultAddress)
+			fmt.Fprintf(stderr, "%s is not an address, and the default socket %s does not exist\n", r.Addr, defaultAddress)
 		}
 		if !isAddress(r.Addr) || errors.Is(err, os.ErrNotExist) {
 			io.WriteString(stderr, instancesHint())

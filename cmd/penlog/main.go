@@ -28,7 +28,7 @@ func main() {
 
 func run(args []string, log io.Reader, stderr io.Writer) error {
 	if len(args) < 2 || len(args) > 3 {
-		return errors.New("who gets the log?\n" + usage) //nolint:staticcheck // the usage text follows
+		return errors.New("expected the host and port of penlogd\n" + usage) //nolint:staticcheck // the usage text follows
 	}
 	to, err := net.ResolveUDPAddr("udp", net.JoinHostPort(args[0], args[1]))
 	if err != nil {

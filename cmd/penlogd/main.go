@@ -80,7 +80,7 @@ func parse(args []string) (o options, err error) {
 	}
 	o.debug = *debug
 	if o.port, err = strconv.Atoi(s.Arg(0)); err != nil || o.port < 1 || o.port > 65535 || s.NArgs() != 1 {
-		return o, fmt.Errorf("%q is no port", s.Args())
+		return o, fmt.Errorf("%q is not a port", s.Args())
 	}
 	if o.logFile == "" && !o.foreground {
 		return o, errors.New("in the background it needs -l FILE")

@@ -95,7 +95,7 @@ func (c *checks) acme(s *state.Service) {
 	case c.View.Global.ACME.Account == "":
 		c.errorf(at, "acme needs acme_account EMAIL, which accepts the terms of the CA")
 	case n > state.MaxACMENames:
-		c.errorf(at, "acme: the services have %d names, and %d are the most", n, state.MaxACMENames)
+		c.errorf(at, "acme: the services have %d names, and the limit is %d", n, state.MaxACMENames)
 	case c.Local.DataDir == "" && !c.Local.Clustered():
 		c.warnf(at, "acme without data_dir orders new certificates at each start, and Let's Encrypt issues five a week for a name: add data_dir")
 	}

@@ -23,7 +23,7 @@ func TestListenForms(t *testing.T) {
 		{"[::1]:80", "can't convert address [::1]: an IPv6 listen address has no brackets"},
 		{":80", `can't convert address ""`},
 		{"nosuch:80", "resolve nosuch: no such host"},
-		{"a b:80", "a listen address with blanks or control characters"},
+		{"a b:80", "a listen address with spaces or control characters"},
 		{"run/pen.sock", `path "run/pen.sock" of a Unix socket is not absolute`},
 		{"/" + strings.Repeat("x", 107), "path of a Unix socket longer than 107 bytes"},
 		{"", "an empty listen address"},

@@ -82,7 +82,7 @@ func parseAnnounce(s *Statement) (Announce, *Error) {
 	case "route":
 		want = fmt.Sprintf("the number of a routing table, from 1 to %d but not %d", math.MaxInt32, localTable)
 	case "exec":
-		want = "the whole path of a program"
+		want = "the absolute path of a program"
 	default:
 		return fail(0, announceForms, "%q for announce", words[0])
 	}
@@ -90,7 +90,7 @@ func parseAnnounce(s *Statement) (Announce, *Error) {
 	case len(words) < length:
 		return fail(0, want, "announce %s without a value", words[0])
 	case len(words) > length:
-		return fail(length, "the end of the line", "%q is too much for announce %s", words[length], words[0])
+		return fail(length, "the end of the line", "unexpected argument %q for announce %s", words[length], words[0])
 	case words[0] == "route":
 		table, ok := strictInt(words[1])
 		if !ok || table < 1 || table == localTable {
@@ -184,14 +184,14 @@ func (c *checks) announce() {
 	}
 	how := "announce " + l.Announce.Method()
 	if l.Fallback() && (len(l.Anycast) == 0 || l.QuorumLoss != "") {
-		c.errorf(at, "%s: fallback decides by ARP, and without it both of two peers could hold the addresses: add a witness on a third machine, or say `quorum_loss hold`", how)
+		c.errorf(at, "%s: fallback decides by ARP, and without it both of two peers could hold the addresses: add a witness on a third machine, or set `quorum_loss hold`", how)
 	}
 	if cmp.Or(l.Gateway, "auto") != "auto" {
 		c.errorf(position{word: "gateway"}, "gateway is for fallback, which needs ARP: remove it, or %s", how)
 	}
 	for _, s := range c.View.Services {
 		if Direct(s) {
-			c.errorf(position{s.Name, "dsr_if", 0}, "dsr_if answers ARP for its address, and does not go with %s", how)
+			c.errorf(position{s.Name, "dsr_if", 0}, "dsr_if answers ARP for its address, and cannot be combined with %s", how)
 		}
 	}
 	if l.Announce.Table == 0 {
@@ -222,10 +222,10 @@ func (c *checks) anycast() {
 		c.errorf(first, "anycast needs `announce route TABLE`: only a router can spread an address over several nodes")
 	}
 	if len(l.VIPs) > 0 {
-		c.errorf(first, "anycast does not go with vip: either all nodes serve or one does; run a second instance for the other addresses")
+		c.errorf(first, "anycast cannot be combined with vip: either all nodes serve or one does; run a second instance for the other addresses")
 	}
 	if l.Tracking.Serve {
-		c.errorf(position{word: "track_all_down"}, "track_all_down serve does not go with anycast, where each node decides by itself")
+		c.errorf(position{word: "track_all_down"}, "track_all_down serve cannot be combined with anycast, where each node decides by itself")
 	}
 	for i, ip := range l.Anycast {
 		switch at := (position{"", "anycast", i}); {
@@ -242,7 +242,7 @@ func (c *checks) anycast() {
 			c.warnf(position{s.Name, "listen", 0}, "anycast without hash, or with weight or prio: a new client that reaches two nodes at once may get two servers, until the nodes have told each other")
 		}
 		if s.Transparent && !s.Source.IsValid() {
-			c.errorf(position{s.Name, "transparent", 0}, "transparent does not go with anycast: a server's replies may be routed to another node; use proxy_out")
+			c.errorf(position{s.Name, "transparent", 0}, "transparent cannot be combined with anycast: a server's replies may be routed to another node; use proxy_out")
 		}
 		if slices.Contains(l.Anycast, s.Source) {
 			c.errorf(position{s.Name, "source", 0}, "source %s is an anycast address: a server's replies may be routed to another node", s.Source)

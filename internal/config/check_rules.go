@@ -97,7 +97,7 @@ func (c *checks) noEffect(s *state.Service, without string, options ...state.Opt
 func (c *checks) run(statements []Statement) {
 	c.byPort = servicesByPort(c.View)
 	if !c.Listening() && !c.onlyAddresses() && !c.broken {
-		what := "no listener: nothing says where clients are waited for"
+		what := "no listener: add `listen PORT`"
 		if c.Local.Clustered() { // the first leader seeds the cluster's settings
 			what += "; all nodes have the same file, also a witness, which opens none"
 		}

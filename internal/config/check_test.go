@@ -62,10 +62,10 @@ func TestCheckFindsWhatIsSetTwice(t *testing.T) {
 
 func TestCheckFinds(t *testing.T) {
 	for _, c := range []struct{ conf, want string }{
-		{"server 0 address 10.0.0.1 port 80\n", "error: no listener: nothing says where clients are waited for"},
-		{"cluster shop\n", "error: no listener: nothing says where clients are waited for; all nodes have the same file, also a witness, which opens none"},
+		{"server 0 address 10.0.0.1 port 80\n", "error: no listener: add `listen PORT`"},
+		{"cluster shop\n", "error: no listener: add `listen PORT`; all nodes have the same file, also a witness, which opens none"},
 		{"listen 8080\n", "pen.conf:1:1: warning: no servers: clients will be closed"},
-		{goodConf + "service web\nlisten 127.0.0.1:8080\nserver 0 address 10.0.0.1 port 80\n", "pen.conf:4:1: error: service web: 127.0.0.1:8080 is where service default listens already"},
+		{goodConf + "service web\nlisten 127.0.0.1:8080\nserver 0 address 10.0.0.1 port 80\n", "pen.conf:4:1: error: service web: 127.0.0.1:8080 is already used by service default"},
 		{goodConf + "service web\nserver 0 address 10.0.0.1 port 80\n", "warning: service web: servers but no listener"},
 		{goodConf + "weight\n", "pen.conf:3:1: warning: weight is on and no server has a weight: none will be chosen"},
 		{goodConf + "server 0 weight 1\nweight\nprio\n", "pen.conf:4:1: warning: weight has no effect while prio is on"},
@@ -81,11 +81,11 @@ func TestCheckFinds(t *testing.T) {
 		{goodConf + "control 8888\nserver 1 address 127.0.0.1 port 8888\n", "pen.conf:4:1: error: server 1 is pen's own control port 8888"},
 		{goodConf + "control /run/c\nemergency /run/c\n", "pen.conf:4:1: error: the emergency server is pen's own control port /run/c"},
 		{goodConf + "control 10.0.0.1:8888\n", "pen.conf:3:1: error: control 10.0.0.1:8888 is open to the network, and control_acl is list 0, which is empty"},
-		{goodConf + "control 8080\n", "pen.conf:3:1: error: control 8080 is where service default listens"},
+		{goodConf + "control 8080\n", "pen.conf:3:1: error: control 8080 is already used by service default"},
 		{goodConf + "metrics 9100\nserver 1 address 127.0.0.1 port 9100\n", "pen.conf:4:1: error: server 1 is pen's own port for metrics 9100"},
 		{goodConf + "metrics 10.0.0.1:9100\n", "pen.conf:3:1: error: metrics 10.0.0.1:9100 is open to the network, and control_acl is list 0, which is empty"},
-		{goodConf + "metrics 8080\n", "pen.conf:3:1: error: metrics 8080 is where service default listens"},
-		{goodConf + "control *:8888\ncontrol_acl 1\nacl 1 permit 10.0.0.1\nmetrics 8888\n", "pen.conf:6:1: error: metrics 8888 is where the control port is"},
+		{goodConf + "metrics 8080\n", "pen.conf:3:1: error: metrics 8080 is already used by service default"},
+		{goodConf + "control *:8888\ncontrol_acl 1\nacl 1 permit 10.0.0.1\nmetrics 8888\n", "pen.conf:6:1: error: metrics 8888 conflicts with the control port"},
 		{goodConf + "metrics /run/m\n", "pen.conf:3:9: error: metrics: \"/run/m\" is a path, expected [HOST:]PORT"},
 		{goodConf + "metrics 10.0.0.1\n", "pen.conf:3:9: error: metrics: \"10.0.0.1\" has no port, expected [HOST:]PORT"},
 		{goodConf + "control foo\n", "pen.conf:3:9: error: control: port foo out of range, expected [HOST:]PORT or a path"},
@@ -95,8 +95,8 @@ func TestCheckFinds(t *testing.T) {
 		{goodConf + "abuse 10.0.0.9:80\n", "pen.conf:3:1: warning: the abuse server is never used: client_acl is list 0, which denies nobody"},
 		{goodConf + "stubborn\nemergency 10.0.0.9:80\n", "pen.conf:4:1: warning: the emergency server is never used while stubborn is on"},
 		{goodConf + "acl 1 permit country SE\n", "pen.conf:3:1: warning: access list 1: country entries match nobody without a database: name one with `geoip_db FILE`"},
-		{goodConf + "acl 1 permit country uk\n", "pen.conf:3:1: warning: access list 1: country UK is no country's code, did you mean GB?"},
-		{goodConf + "acl 1 permit country ZZ\n", "pen.conf:3:1: warning: access list 1: country ZZ is no country's code (ISO 3166-1)"},
+		{goodConf + "acl 1 permit country uk\n", "pen.conf:3:1: warning: access list 1: country UK is not a country code, did you mean GB?"},
+		{goodConf + "acl 1 permit country ZZ\n", "pen.conf:3:1: warning: access list 1: country ZZ is not a country code (ISO 3166-1)"},
 		{goodConf + "acl office permit 10.0.0.0/8\nclient_acl ofice\n", "pen.conf:4:1: error: client_acl ofice: there is no access list of that name, and nobody would be let in"},
 		{goodConf + "control_acl office\n", "pen.conf:3:1: error: control_acl office: there is no access list of that name, and nobody would be let in"},
 		{goodConf + "server 0 acl office\n", "pen.conf:3:1: error: server 0 acl office: there is no access list of that name, and nobody would be let in"},
@@ -105,7 +105,7 @@ func TestCheckFinds(t *testing.T) {
 		{goodConf + "timeout 0\n", "pen.conf:3:1: warning: timeout 0: no server can accept in time"},
 		{goodConf + "block\n", `pen.conf:3:1: warning: "block" does nothing; remove it`},
 		{goodConf + "server 1 address nosuch port 80\n", "pen.conf:3:1: error: server 1 address nosuch: resolve nosuch: no such host"},
-		{goodConf + "tiemout 3\n", `pen.conf:3:1: error: unknown word "tiemout", did you mean "timeout"`},
+		{goodConf + "tiemout 3\n", `pen.conf:3:1: error: unknown keyword "tiemout", did you mean "timeout"`},
 	} {
 		var b strings.Builder
 		r := checked(t, c.conf)
@@ -128,7 +128,7 @@ func TestCheckReportsEverythingInOneRun(t *testing.T) {
 		got = append(got, f.String())
 	}
 	equal(t, "report", got, []string{
-		`pen.conf:1:1: error: unknown word "foo"`,
+		`pen.conf:1:1: error: unknown keyword "foo"`,
 		`pen.conf:4:9: error: "x" for timeout, expected a number`,
 		`pen.conf:3:1: error: server 0 address nosuch: resolve nosuch: no such host`,
 		`pen.conf:3:1: warning: server 0 has no address`,
@@ -146,7 +146,7 @@ func TestReportForPrograms(t *testing.T) {
 		t.Fatal(err)
 	}
 	equal(t, "JSON", got, []map[string]any{{
-		"file": "pen.conf", "line": 3.0, "column": 1.0, "severity": "error", "what": `unknown word "tiemout"`, "hint": "timeout",
+		"file": "pen.conf", "line": 3.0, "column": 1.0, "severity": "error", "what": `unknown keyword "tiemout"`, "hint": "timeout",
 	}})
 	b.Reset()
 	if err := checked(t, goodConf).WriteJSON(&b); err != nil || b.String() != "[]\n" {

@@ -34,8 +34,8 @@ func TestClientLimitMistakes(t *testing.T) {
 	for line, want := range map[string]string{
 		"client_conn_max 0":        `"0" for client_conn_max, expected a number from 1`,
 		"client_rate":              "client_rate without a value",
-		"client_rate 100":          `client_rate: "100" is no N/SECONDS, such as 100/10`,
-		"client_rate 10/0":         `"10/0" is no N/SECONDS`,
+		"client_rate 100":          `client_rate: "100" is not N/SECONDS, such as 100/10`,
+		"client_rate 10/0":         `"10/0" is not N/SECONDS`,
 		"client_rate 10/1 5":       "client_rate",
 		"client_prefix 64":         "client_prefix",
 		"client_prefix 64 24":      "expected the length for IPv4, 1 to 32, and that for IPv6, 1 to 128",
@@ -45,7 +45,7 @@ func TestClientLimitMistakes(t *testing.T) {
 		"queue_timeout 0":          `"0" for queue_timeout, expected seconds`,
 		"no client_prefix":         `there is no "no client_prefix"`,
 		"client_conn_max 5 10":     "client_conn_max",
-		"client_rate 10/second":    `"10/second" is no N/SECONDS`,
+		"client_rate 10/second":    `"10/second" is not N/SECONDS`,
 		"client_prefix /24 /56 /1": "client_prefix",
 	} {
 		if _, err := ParseReader("test", strings.NewReader(line+"\n")); err == nil || !strings.Contains(err.Error(), want) {
@@ -64,7 +64,7 @@ func TestClientLimitWarnings(t *testing.T) {
 		"queue_timeout 5":                                             "queue_timeout has no effect without queue",
 		"queue 5":                                                     "no server has a max, so none is ever full",
 		"queue 5\nprotocol udp":                                       "queue has no effect with protocol udp",
-		"server 0 max 10\nqueue 500\nconn_max 500":                    "who waits needs one of the 500 places of conn_max",
+		"server 0 max 10\nqueue 500\nconn_max 500":                    "each queued client also uses one of the 500 slots of conn_max",
 		"server 0 max 10\nqueue 5":                                    "",
 	} {
 		got := ""

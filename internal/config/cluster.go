@@ -170,7 +170,7 @@ func checkGateways(s *Statement) *Error {
 		case err != nil || a.Zone() != "" || a.IsUnspecified() || a.IsMulticast() || a.IsLoopback():
 			return &Error{Pos: s.at(i), What: fmt.Sprintf("%q for gateway", v.Text), Want: want}
 		case i == maxGateways:
-			return &Error{Pos: s.at(i), What: fmt.Sprintf("%q is too much for gateway", v.Text), Want: fmt.Sprintf("at most %d addresses", maxGateways)}
+			return &Error{Pos: s.at(i), What: fmt.Sprintf("unexpected argument %q for gateway", v.Text), Want: fmt.Sprintf("at most %d addresses", maxGateways)}
 		case slices.Contains(seen, a):
 			return &Error{Pos: s.at(i), What: fmt.Sprintf("gateway %s is given twice", a), Want: "each address once"}
 		}

@@ -92,7 +92,7 @@ func (c *checks) peers() {
 		c.warnf(at, "only %s can hold an address, the other peers are witnesses", holders[0].Addr.Addr())
 	}
 	if l.QuorumLoss == "fallback" && n != 2 {
-		c.errorf(position{word: "quorum_loss"}, "quorum_loss fallback is for two peers, and here are %d: the others could agree without this node; say hold", n)
+		c.errorf(position{word: "quorum_loss"}, "quorum_loss fallback is for two peers, but there are %d: the others could form a quorum without this node; use `quorum_loss hold`", n)
 	}
 	switch {
 	case len(l.Anycast) > 0: // a node serves without a quorum
@@ -102,7 +102,7 @@ func (c *checks) peers() {
 	case n == 2:
 		c.warnf(at, "two peers and quorum_loss hold: when one of them is dead, the other has no majority and nobody holds an address; add a witness on a third machine")
 	case n%2 == 0:
-		c.warnf(at, "%d peers stand no more failures than %d; add or remove one, or add a witness", n, n-1)
+		c.warnf(at, "%d peers tolerate no more failures than %d; add or remove one, or add a witness", n, n-1)
 	}
 }
 
@@ -154,7 +154,7 @@ func (c *checks) port(at position, named string, l state.Listen) {
 	}
 	for _, p := range c.Local.Peers {
 		if c.listenersConflict(l, state.Listen{Text: p.Addr.String(), Addr: p.Addr}) {
-			c.errorf(at, "%s is where the nodes of the cluster talk to each other, port %d", named, p.Addr.Port())
+			c.errorf(at, "%s conflicts with the cluster port %d", named, p.Addr.Port())
 			return
 		}
 	}
@@ -169,5 +169,5 @@ func (c *checks) notVirtual(at position, l state.Listen) {
 	if s := c.View.Service(at.service); s != nil && s.ServeStandby && ip.IsLoopback() {
 		return // every node serves it
 	}
-	c.warnf(at, "%s is no virtual address: it does not move to another node", l.Text)
+	c.warnf(at, "%s is not a virtual address: it does not move to another node", l.Text)
 }

@@ -21,9 +21,9 @@ func clusterArgsCheck(s *Statement, what string) *Error {
 	how, allowed := s.Args[2].Text, map[string]string{"backup": "clients", "drain": "check", "rehearse": "check", "remove": "force", "restore": "force", "revert": "check"}[what]
 	switch {
 	case allowed == "":
-		return &Error{Pos: s.at(2), What: fmt.Sprintf("%q is too much for cluster %s", how, what), Want: "the end of the line"}
+		return &Error{Pos: s.at(2), What: fmt.Sprintf("unexpected argument %q for cluster %s", how, what), Want: "the end of the line"}
 	case how != allowed:
-		return &Error{Pos: s.at(2), What: fmt.Sprintf("cluster %s with %q", what, how), Want: "the word " + allowed + ", or the end of the line"}
+		return &Error{Pos: s.at(2), What: fmt.Sprintf("cluster %s with %q", what, how), Want: allowed + " or the end of the line"}
 	}
 	return nil
 }
@@ -65,13 +65,13 @@ func clusterCheck(s *Statement) *Error {
 	}
 	switch what := s.Args[0].Text; {
 	case (what == "drain" || what == "undrain" || what == "close") && len(s.Args) == 1:
-		return &Error{Pos: s.at(0), What: "cluster " + what + " without a node", Want: "its name; the word cluster tells which there are"}
+		return &Error{Pos: s.at(0), What: "cluster " + what + " without a node", Want: "its name; penctl cluster lists the nodes"}
 	case what == "remove" && len(s.Args) == 1:
 		return &Error{Pos: s.at(0), What: "cluster remove without a node", Want: "its name; the word cluster tells which there are"}
 	case what == "force":
 		return &Error{Pos: s.at(0), What: "cluster force without a command", Want: "the change to make, as in: cluster force server 0 max 100"}
 	case (what == "json" || what == "digest" || what == "level" || what == "takeover") && len(s.Args) > 1:
-		return &Error{Pos: s.at(1), What: fmt.Sprintf("%q is too much for cluster %s", s.Args[1].Text, what), Want: "the end of the line"}
+		return &Error{Pos: s.at(1), What: fmt.Sprintf("unexpected argument %q for cluster %s", s.Args[1].Text, what), Want: "the end of the line"}
 	default:
 		return clusterArgsCheck(s, what)
 	}

@@ -81,7 +81,7 @@ func parseArgs(args []string, windows bool) (*CommandLine, error) {
 		a.usageError("--json", "is only for --check and --version")
 	}
 	if a.Genkey && len(a.words) > 0 { // the user expects a file: do not print the key
-		a.usageError("--genkey", fmt.Sprintf("takes no word; it prints the key: pen --genkey > %s", a.words[0]))
+		a.usageError("--genkey", fmt.Sprintf("takes no arguments; it prints the key: pen --genkey > %s", a.words[0]))
 	}
 	if a.misuse {
 		return nil, &UsageError{a.errs}

@@ -172,7 +172,7 @@ func TestWrongWords(t *testing.T) {
 	for args, want := range map[string]string{
 		"--timeout abc":       `--timeout: "abc" for timeout, expected a number`,
 		"--tcp-fastclose=bth": `--tcp-fastclose: "bth" for tcp_fastclose, expected off, up, down or both, did you mean "both"`,
-		"--stubborn=yes":      `--stubborn: "yes" is too much for stubborn, expected the end of the line`,
+		"--stubborn=yes":      `--stubborn: unexpected argument "yes" for stubborn, expected the end of the line`,
 		"-E ":                 "option requires an argument -- 'E'",
 		"-N":                  "-N: never did what its name promised; use -h -r",
 		"-i pen":              "-i: Windows only",

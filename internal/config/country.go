@@ -21,7 +21,7 @@ func countryWarning(code string) string {
 	case strings.Contains(countries, " "+code+" "):
 		return ""
 	case countryTypos[code] != "":
-		return "is no country's code, did you mean " + countryTypos[code] + "?"
+		return "is not a country code, did you mean " + countryTypos[code] + "?"
 	}
-	return "is no country's code (ISO 3166-1)"
+	return "is not a country code (ISO 3166-1)"
 }

@@ -8,15 +8,15 @@ import (
 	"pen/internal/base/inet"
 )
 
-// word looks up a keyword for this context. For an unknown one it records the "unknown word" error,
-// with a "did you mean" hint.
+// word looks up a keyword for this context. For an unknown one it records the "unknown keyword"
+// error, with a "did you mean" hint.
 func (r *parser) word(w field, no bool) *Keyword {
 	keyword := lookup(w.text, r.context)
 	switch {
 	case keyword == nil:
-		e := r.mistake(w.column, fmt.Sprintf("unknown word %q", w.text), "", nearest(strings.ToLower(w.text), r.names(no)))
+		e := r.mistake(w.column, fmt.Sprintf("unknown keyword %q", w.text), "", nearest(strings.ToLower(w.text), r.names(no)))
 		if r.isPunctuatedKeyword(w.text) {
-			e = r.mistake(w.column, fmt.Sprintf("%q", w.text), "words with blanks between them and no other signs", "")
+			e = r.mistake(w.column, fmt.Sprintf("%q", w.text), "a keyword and its arguments, separated only by spaces", "")
 		}
 		e.foreign = e.Hint == ""
 		r.addError(e)
@@ -140,7 +140,7 @@ func suggestHost(text string) (what, host, port string) {
 	case subnet:
 		what = "is a subnet"
 	case port != "":
-		what = "has its port with it, which has a word of its own"
+		what = "includes a port, which must be set separately"
 	default:
 		what = "has brackets, which belong only where a port follows"
 	}

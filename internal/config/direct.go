@@ -62,11 +62,11 @@ func checkInterface(name string) error {
 	const longest = 15
 	for _, c := range []byte(name) {
 		if c <= ' ' || c == '/' || c == ':' || c == 0x7f {
-			return fmt.Errorf("dsr_if: %q is no name of an interface", name)
+			return fmt.Errorf("dsr_if: %q is not a valid interface name", name)
 		}
 	}
 	if name == "" || name == "." || name == ".." || len(name) > longest {
-		return fmt.Errorf("dsr_if: %q is no name of an interface: it has 1 to %d characters", name, longest)
+		return fmt.Errorf("dsr_if: %q is not a valid interface name: it has 1 to %d characters", name, longest)
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func (c *checks) direct(s *state.Service) {
 	listen := position{s.Name, "listen", 0}
 	if !Direct(s) {
 		if s.Listen.Text == s.Listen.Addr.Addr().String() {
-			c.errorf(listen, "listen %s: expected a port behind the address; only with dsr_if an address alone means every port", s.Listen.Text)
+			c.errorf(listen, "listen %s: expected a port after the address; only with dsr_if an address alone means every port", s.Listen.Text)
 		}
 		c.listExists(position{s.Name, "tarpit_acl", 0}, "tarpit_acl", s.Tarpit, "be held")
 		return

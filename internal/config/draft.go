@@ -33,7 +33,7 @@ func (d *Draft) Add(service string, words ...string) error {
 	text := strings.Join(words, " ")
 	for _, w := range words {
 		if err := checkText("", w); err != nil || w == "" {
-			return &Error{What: "an empty word or one with blanks in " + text, Err: err}
+			return &Error{What: "an empty argument or one with spaces in " + text, Err: err}
 		}
 	}
 	r := newParser(InFile)

@@ -16,9 +16,9 @@ func (c *checks) follow(s *state.Service) {
 	other := c.View.Service(s.Follow)
 	switch {
 	case s.Follow == s.Name:
-		c.errorf(at, "follow %s: a service can not follow itself", s.Follow)
+		c.errorf(at, "follow %s: a service cannot follow itself", s.Follow)
 	case other == nil:
-		c.errorf(at, "follow %s: there has to be a service of that name", s.Follow)
+		c.errorf(at, "follow %s: unknown service", s.Follow)
 	case !s.RemembersClients():
 		c.warnf(at, "follow has no effect with roundrobin, which chooses for each connection")
 	case !other.RemembersClients():

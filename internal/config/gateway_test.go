@@ -12,7 +12,7 @@ func TestSeveralGateways(t *testing.T) {
 		"auto 10.0.0.1":           `"auto" for gateway, expected the address of a router: auto and none stand alone`,
 		"10.0.0.1 router":         `"router" for gateway`,
 		"10.0.0.1 10.0.0.1":       "gateway 10.0.0.1 is given twice",
-		"::2 ::3 ::4 ::5 ::6 ::7": `"::6" is too much for gateway, expected at most 4 addresses`,
+		"::2 ::3 ::4 ::5 ::6 ::7": `unexpected argument "::6" for gateway, expected at most 4 addresses`,
 	} {
 		r := newParser(InFile)
 		r.line("gateway " + words)

@@ -69,7 +69,7 @@ func checkHealth(s *Statement) *Error {
 	case err != nil:
 		return &Error{Pos: s.at(0), What: "health " + err.Error(), Hint: nearestCheck(s.Args[0].Text)}
 	case c.Program() != "" && s.context == InControl:
-		return &Error{Pos: s.at(0), What: "health exec: the control port can not name a program", Want: "that line in the file, or --health, and a reload"}
+		return &Error{Pos: s.at(0), What: "health exec: a program can only be set in the configuration file or with --health"}
 	}
 	return nil
 }

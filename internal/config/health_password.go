@@ -27,7 +27,7 @@ func passwordFileKeyword() Keyword {
 }
 
 func passwordFileRefused(s *Statement) *Error {
-	return &Error{Pos: s.Pos, What: "health_password_file: the control port can not name a password file", Want: "that line in the file, and a reload"}
+	return &Error{Pos: s.Pos, What: "health_password_file can only be set in the configuration file: edit it and reload"}
 }
 
 // allowPasswords records the uses of passwords if the plan is that of the node's own file. A file

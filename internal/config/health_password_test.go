@@ -35,7 +35,7 @@ func TestOnlyThisNodesFileNamesAPasswordFile(t *testing.T) {
 	if got := plan.Local.PasswordUses; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	const refusal = "the control port can not name a password file"
+	const refusal = "can only be set in the configuration file"
 	if _, reply := ParseControl("health_password_file /etc/other"); reply == nil || !strings.Contains(reply.Text, refusal) {
 		t.Errorf("on the control port: got %+v", reply)
 	}

@@ -49,12 +49,12 @@ func writtenPlan(t *testing.T, plan *Plan) string {
 func TestHealthMistakes(t *testing.T) {
 	for line, want := range map[string]string{
 		"health":                   "health without a value, expected tcp, tls, http",
-		"health htttp /":           `health "htttp" is no check`,
+		"health htttp /":           `health "htttp" is not a known check`,
 		"health http":              "health http: the path of the request is missing",
 		"health http / 20":         "is neither a status",
-		"health exec look":         "is not the whole path of a program",
+		"health exec look":         "is not the absolute path of a program",
 		"health_interval 0":        `"0" for health_interval, expected seconds from 0.05 to 86400`,
-		"health_interval 5m":       `"5m" for health_interval`,
+		"health_interval 5m":       `health_interval is in seconds: write 300`,
 		"health_interval 1e3":      `"1e3" for health_interval`,
 		"health_timeout 1.2.3":     `"1.2.3" for health_timeout`,
 		"health_rise 0":            `"0" for health_rise`,
@@ -64,7 +64,7 @@ func TestHealthMistakes(t *testing.T) {
 		"on_down kep":              `"kep" for on_down, expected close, keep or reset, did you mean "keep"`,
 		"no on_down":               `there is no "no on_down"`,
 		"no health_interval":       `there is no "no health_interval"`,
-		"health http / body a b":   `"b" is one word too many`,
+		"health http / body a b":   `unexpected argument "b"`,
 		"service a health tcp 80 ": "service",
 	} {
 		if _, err := ParseReader("test", strings.NewReader(line+"\n")); err == nil || !strings.Contains(err.Error(), want) && want != "service" {
@@ -79,7 +79,7 @@ func TestOnlyThisNodesSettingsNameAProgram(t *testing.T) {
 	if got := plan.Local.Programs; len(got) != 1 || got[0] != "/usr/local/bin/look" {
 		t.Errorf("got %q", got)
 	}
-	if _, reply := ParseControl("health exec /usr/local/bin/look"); reply == nil || !strings.Contains(reply.Text, "the control port can not name a program") {
+	if _, reply := ParseControl("health exec /usr/local/bin/look"); reply == nil || !strings.Contains(reply.Text, "a program can only be set in the configuration file or with --health") {
 		t.Errorf("got %+v", reply)
 	}
 	if s, reply := ParseControl("health http /"); reply != nil || s.namesProgram() {

@@ -15,7 +15,7 @@ func Help(word string) string {
 	}
 	rows := byName[word]
 	if len(rows) == 0 {
-		text := fmt.Sprintf("help: unknown word %q", word)
+		text := fmt.Sprintf("help: unknown keyword %q", word)
 		if near := nearest(word, newParser(AnyContext).names(false)); near != "" {
 			text += fmt.Sprintf(", did you mean %q", near)
 		}

@@ -74,7 +74,7 @@ func checkHost(host string) error {
 	case host == "":
 		return errors.New("an empty host")
 	case !printable(host):
-		return errors.New("a host with blanks or control characters")
+		return errors.New("a host with spaces or control characters")
 	}
 	if _, ok := inet.ParseAddr(host); ok {
 		return nil

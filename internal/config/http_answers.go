@@ -50,7 +50,7 @@ func (s *Statement) redirect() ([]state.Op, *Error) {
 	case words[0] != "https":
 		return nil, &Error{Pos: s.at(0), What: fmt.Sprintf("%q for redirect", words[0]), Want: "https, or to URL", Hint: nearest(words[0], []string{"https"})}
 	case len(words) > 2:
-		return nil, &Error{Pos: s.at(2), What: fmt.Sprintf("%q is too much for redirect", words[2]), Want: "the end of the line"}
+		return nil, &Error{Pos: s.at(2), What: fmt.Sprintf("unexpected argument %q for redirect", words[2]), Want: "the end of the line"}
 	case len(words) == 2:
 		if port, _ = strictInt(words[1]); port < 1 || port > 65535 || !isNumber(words[1]) {
 			return nil, &Error{Pos: s.at(1), What: fmt.Sprintf("%q for redirect", words[1]), Want: "a number from 1 to 65535"}

@@ -53,15 +53,15 @@ func TestDifferencesOfRulesForOneHeader(t *testing.T) {
 
 func TestMistakesInRules(t *testing.T) {
 	for line, want := range map[string]string{
-		"header request set Content-Length 1": "Content-Length is about the framing",
+		"header request set Content-Length 1": "Content-Length controls the framing",
 		"header request set X-A":              "X-A needs a value",
 		"header request del X-A":              "expected set, add or remove",
 		"header request set X-A $remote_addr": "unknown variable $remote_addr",
 		"header request set X-A b #c":         "starts a comment",
 		"header request":                      "without a value",
-		"cookie a=b":                          "no cookie name",
+		"cookie a=b":                          "not a valid cookie name",
 		"cookie_attributes SameSite=No":       "SameSite is Lax, Strict, None or unset",
-		"respond 101":                         "no status from 200 to 599",
+		"respond 101":                         "not a status from 200 to 599",
 		"redirect to":                         "write to URL",
 		"redirect to example.com":             "neither a URL",
 		"redirect to https://a.test 303":      "not 301, 302, 307 or 308",

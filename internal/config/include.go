@@ -71,7 +71,7 @@ func redactFileContent(err error) error {
 	all, _ := errors.AsType[Errors](err)
 	for _, one := range all {
 		if one.foreign {
-			one.What, one.Want = "unknown word", ""
+			one.What, one.Want = "unknown keyword", ""
 		}
 	}
 	return err

@@ -230,7 +230,7 @@ func (a Arg) want() string {
 	case TypeService:
 		return "a name of letters, digits, '-', '_' and '.'"
 	case TypeKeyword:
-		return "a word of the language"
+		return "a keyword"
 	case TypePairs:
 		return "KEY VALUE ... with " + textfmt.Or(serverKeys)
 	case TypeEntry:

@@ -64,7 +64,7 @@ func parseLenient(line string, context Context, service string) (*Statement, *Re
 	rest := words[1:]
 	if s.No {
 		if len(rest) == 0 {
-			return nil, &Reply{Log: "no: expected a word"}
+			return nil, &Reply{Log: "no: expected a keyword"}
 		}
 		rest = rest[1:]
 	}
@@ -118,7 +118,7 @@ func (s *Statement) refusal(name string, context Context) *Reply {
 		if s.Keyword.StartOnly {
 			return errorReply("%s: has an effect only when pen starts", name)
 		}
-		return errorReply("%s: there is no `no` to it", name)
+		return errorReply("%s: cannot be negated with `no`", name)
 	case s.No && !s.Keyword.Negatable:
 		return &Reply{Log: fmt.Sprintf("do_cmd: ignoring no %s", name)}
 	case s.Keyword.Contexts&context == 0:

@@ -25,7 +25,7 @@ func parseListen(text string) (listenSpec, error) {
 	case text == "":
 		return l, fmt.Errorf("an empty listen address")
 	case !printable(text):
-		return l, fmt.Errorf("a listen address with blanks or control characters")
+		return l, fmt.Errorf("a listen address with spaces or control characters")
 	case strings.Contains(text, "/"):
 		if text[0] != '/' {
 			return l, fmt.Errorf("path %q of a Unix socket is not absolute", text)
@@ -124,7 +124,7 @@ func (c *checks) listeners() {
 				continue // 0 is a path, or all ports
 			}
 			if s.Protocol == other.Protocol && c.listenersConflict(s.Listen, other.Listen) || c.overlap(s, other) {
-				c.errorf(at, "%s is where service %s listens already", s.Listen.Text, other.Name)
+				c.errorf(at, "%s is already used by service %s", s.Listen.Text, other.Name)
 			}
 		}
 		if s.Protocol == state.UDP && s.Listen.Path() != "" {

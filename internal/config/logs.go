@@ -86,7 +86,7 @@ func (c *checks) logs() {
 		c.errorf(position{word: "access_log"}, "access_log stderr: in the background there is no standard error; use foreground (-f), syslog or a file")
 	}
 	if c.Local.Log != "" && c.Local.Log == c.Local.AccessLog {
-		c.errorf(position{word: "access_log"}, "access_log and log can not share %s: their lines would be mixed", c.Local.Log)
+		c.errorf(position{word: "access_log"}, "access_log and log cannot share %s: their lines would be mixed", c.Local.Log)
 	}
 	if c.Local.AccessLog == "" {
 		for _, s := range c.View.Services {

@@ -67,7 +67,7 @@ func (a *arguments) parseProgramOption(name, value string, given bool) bool {
 		return true
 	case "output":
 		if a.Output = a.optionValue(value, given); a.Output == "" || !printable(a.Output) {
-			a.usageError("--output", "expected a directory without blanks in its name")
+			a.usageError("--output", "expected a directory without spaces in its name")
 		}
 		return true
 	case "instance":

@@ -25,10 +25,10 @@ func (c *checks) httpPort(word, text string) {
 	c.ownPort(word, text)
 	l, ok := ownAddress(text)
 	if other, known := ownAddress(c.Local.Control); ok && known && other.Path() == "" && addrsConflict(l, other) {
-		c.errorf(at, "%s %s is where the control port is", word, text)
+		c.errorf(at, "%s %s conflicts with the control port", word, text)
 	}
 	if other, known := ownAddress(c.Local.Metrics); word != "metrics" && ok && known && addrsConflict(l, other) {
-		c.errorf(at, "%s %s is where the metrics are; %s has them, too, at /metrics", word, text, word)
+		c.errorf(at, "%s %s conflicts with the metrics port; %s also serves them at /metrics", word, text, word)
 	}
 }
 
@@ -51,14 +51,14 @@ func (c *checks) ownPort(word, text string) {
 	}
 	for _, s := range c.View.Services {
 		if s.Protocol == state.TCP && slices.ContainsFunc(c.boundAddrs(s.Listen), func(other state.Listen) bool { return addrsConflict(l, other) }) {
-			c.errorf(at, "%s %s is where service %s listens", word, text, s.Name)
+			c.errorf(at, "%s %s is already used by service %s", word, text, s.Name)
 		}
 	}
 	if c.isVIP(l.Addr.Addr()) {
 		c.errorf(at, "%s %s is on a virtual address, which is not always this node's", word, text)
 	}
 	if c.Local.Clustered() && slices.ContainsFunc(c.Local.Peers, func(p Peer) bool { return addrsConflict(l, state.Listen{Text: text, Addr: p.Addr}) }) {
-		c.errorf(at, "%s %s is where the nodes of the cluster talk to each other", word, text)
+		c.errorf(at, "%s %s conflicts with the cluster port", word, text)
 	}
 }
 

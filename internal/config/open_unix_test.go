@@ -96,7 +96,7 @@ func TestStartReadsAPipe(t *testing.T) {
 		}
 	})
 	within(t, func() {
-		if _, err := ParseStart(pipe); err == nil || err.Error() != pipe+": is a pipe into which nobody writes" {
+		if _, err := ParseStart(pipe); err == nil || err.Error() != pipe+": is a pipe without a writer" {
 			t.Errorf("got %v", err)
 		}
 		if f, err := ParseStart("/dev/null"); err != nil || !f.Stream || len(f.Statements) != 0 {
@@ -111,7 +111,7 @@ func TestStartReadsAPipe(t *testing.T) {
 func TestStartReadsAFileAsEver(t *testing.T) {
 	put(t, map[string]string{"a.conf": "timeout 4\nfoo\n"})
 	f, err := ParseStart("a.conf")
-	if f.Stream || len(f.Statements) != 1 || err == nil || err.Error() != `a.conf:2:1: unknown word "foo"` {
+	if f.Stream || len(f.Statements) != 1 || err == nil || err.Error() != `a.conf:2:1: unknown keyword "foo"` {
 		t.Errorf("got %+v, %v", f, err)
 	}
 	if f, err = ParseStart("nosuch"); !f.Missing || err == nil || err.Error() != "nosuch: no such file or directory" {

@@ -39,7 +39,7 @@ func publicFileKeyword(o state.Option, arg, help string, before ...Arg) Keyword 
 	k.details = append(k.details, "it takes effect only if this node's file or command line names it")
 	k.check = func(s *Statement) *Error {
 		if s.context == InControl && len(s.Args) > 0 {
-			return &Error{Pos: s.Pos, What: o.String() + ": the control port can not name what clients get to read", Want: "that line in the file, and a reload"}
+			return &Error{Pos: s.Pos, What: o.String() + " can only be set in the configuration file: edit it and reload"}
 		}
 		return nil
 	}
@@ -63,7 +63,7 @@ func (s *Statement) namesPublicFile() bool {
 func (s *Statement) refuseOwnFileOnly() error {
 	switch {
 	case s.namesPublicFile(), slices.Contains([]string{"track", "track_password_file", "track_run_as", "notify_run_as"}, s.Keyword.Name):
-		return fmt.Errorf("%s: %s can stand only in this node's own file, or on its command line", s.Pos, s.Keyword.Name)
+		return fmt.Errorf("%s: %s can only be set in this node's own file, or on its command line", s.Pos, s.Keyword.Name)
 	case s.namesProgram():
 		return fmt.Errorf("%s: %s can name a program only in this node's own file, or on its command line", s.Pos, s.Keyword.Name)
 	}

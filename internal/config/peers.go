@@ -91,7 +91,7 @@ func checkPeerConflict(p Peer, peers []Peer) error {
 			return fmt.Errorf("%s is given twice", p.Addr)
 		}
 		if other.Addr.Addr().IsLoopback() != p.Addr.Addr().IsLoopback() {
-			return errors.New("an address of this machine alone and others that reach it from elsewhere; give all of one kind")
+			return errors.New("loopback addresses cannot be mixed with other addresses")
 		}
 	}
 	return nil
@@ -147,7 +147,7 @@ func splitPeer(text string) (p peerSpec, err error) {
 		case key == "prio":
 			n, ok := strictInt(value)
 			if !ok {
-				return p, fmt.Errorf("prio %q of %s is no number", value, host)
+				return p, fmt.Errorf("prio %q of %s is not a number", value, host)
 			}
 			p.Priority = n
 		default:
@@ -178,7 +178,7 @@ func peerHost(text string) (netip.Addr, []string, error) {
 	if err == nil {
 		err = checkNodeAddr(a)
 	} else {
-		err = notAddressError(host, "the nodes have to find each other when no name server answers")
+		err = notAddressError(host, "the nodes must find each other without DNS")
 	}
 	if rest == "" {
 		return a, nil, err
@@ -211,7 +211,7 @@ func isAddr(text string) bool {
 // not allowed.
 func notAddressError(host, why string) error {
 	if host == "" || strings.Trim(host, "0123456789.") == "" || checkHost(host) != nil {
-		return fmt.Errorf("%q is no address", host)
+		return fmt.Errorf("%q is not an address", host)
 	}
 	return fmt.Errorf("%q is a name; give an address: %s", host, why)
 }
@@ -220,13 +220,13 @@ func notAddressError(host, why string) error {
 func checkNodeAddr(a netip.Addr) error {
 	switch {
 	case a.Zone() != "":
-		return fmt.Errorf("%s: a zone means another thing on each node; leave it out", a)
+		return fmt.Errorf("%s: a zone has a different meaning on each node; leave it out", a)
 	case a.Is4In6():
 		return fmt.Errorf("%s: write it as %s", a, a.Unmap())
 	case a.IsUnspecified(), a.IsMulticast(), a == broadcast:
-		return fmt.Errorf("%s is not the address of one machine", a)
+		return fmt.Errorf("%s is not a unicast address", a)
 	case a.Is6() && a.IsLinkLocalUnicast():
-		return fmt.Errorf("%s: a link-local address means another thing on each interface; give another one", a)
+		return fmt.Errorf("%s: a link-local address has a different meaning on each interface; give another one", a)
 	}
 	return nil
 }

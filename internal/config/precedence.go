@@ -69,9 +69,9 @@ func (c *CommandLine) Conflicts(file []Statement) (all Report) {
 		if option == nil || !s.replacesEarlier() || last[about] != i || option.canonical() == s.canonical() {
 			continue
 		}
-		what := fmt.Sprintf("%s overrules %s", s.canonical(), option.typedOption)
+		what := fmt.Sprintf("%s overrides %s", s.canonical(), option.typedOption)
 		if s.isOverridden(given) {
-			what = fmt.Sprintf("%s is overruled by %s", s.canonical(), option.typedOption)
+			what = fmt.Sprintf("%s is overridden by %s", s.canonical(), option.typedOption)
 		}
 		all = append(all, Finding{File: s.Pos.File, Line: s.Pos.Line, Column: s.Pos.Column, Severity: SeverityWarning, What: what})
 	}

@@ -56,22 +56,22 @@ func TestOptionsWinAgainstAFileThatWriteHasMade(t *testing.T) {
 		if s.Blacklist != 30 || s.RoundRobin || s.HTTP.Heads {
 			t.Errorf("what the original's write saves lost: %+v", s.Settings)
 		}
-		equal(t, "warnings", said, `pen.conf:3:1: warning: blacklist 30 overrules -b 50
-pen.conf:4:1: warning: no http overrules -H
-pen.conf:5:1: warning: no roundrobin overrules -r
-pen.conf:6:1: warning: tcp_nodelay is overruled by -O no tcp_nodelay
-pen.conf:8:1: warning: protocol tcp is overruled by -U
-pen.conf:9:1: warning: conn_max 257 is overruled by -x 600
-pen.conf:10:1: warning: clients_max 2049 is overruled by -c 5000
-pen.conf:11:1: warning: idle_timeout 0 is overruled by -O idle_timeout 60
-pen.conf:12:1: warning: pending_max 100 is overruled by --pending-max=8
-pen.conf:13:1: warning: accept_max 100 is overruled by -m 7
-pen.conf:14:1: warning: backlog 500 is overruled by -q 700
-pen.conf:15:1: warning: no keepalive is overruled by -O keepalive
-pen.conf:16:1: warning: no source is overruled by -O source 10.0.0.9
-pen.conf:17:1: warning: no proxy_out is overruled by --proxy-out v1
-pen.conf:18:1: warning: ssl_client_certificate off is overruled by -R
-pen.conf:19:1: warning: drain_timeout 0 is overruled by --drain-timeout 5
+		equal(t, "warnings", said, `pen.conf:3:1: warning: blacklist 30 overrides -b 50
+pen.conf:4:1: warning: no http overrides -H
+pen.conf:5:1: warning: no roundrobin overrides -r
+pen.conf:6:1: warning: tcp_nodelay is overridden by -O no tcp_nodelay
+pen.conf:8:1: warning: protocol tcp is overridden by -U
+pen.conf:9:1: warning: conn_max 257 is overridden by -x 600
+pen.conf:10:1: warning: clients_max 2049 is overridden by -c 5000
+pen.conf:11:1: warning: idle_timeout 0 is overridden by -O idle_timeout 60
+pen.conf:12:1: warning: pending_max 100 is overridden by --pending-max=8
+pen.conf:13:1: warning: accept_max 100 is overridden by -m 7
+pen.conf:14:1: warning: backlog 500 is overridden by -q 700
+pen.conf:15:1: warning: no keepalive is overridden by -O keepalive
+pen.conf:16:1: warning: no source is overridden by -O source 10.0.0.9
+pen.conf:17:1: warning: no proxy_out is overridden by --proxy-out v1
+pen.conf:18:1: warning: ssl_client_certificate off is overridden by -R
+pen.conf:19:1: warning: drain_timeout 0 is overridden by --drain-timeout 5
 `)
 	})
 	t.Run("by hand", func(t *testing.T) {
@@ -79,8 +79,8 @@ pen.conf:19:1: warning: drain_timeout 0 is overruled by --drain-timeout 5
 		if s := v.Services[0]; s.ConnMax != 257 || s.Idle != 9 || s.AcceptMax != 7 {
 			t.Errorf("got %+v", s.Settings)
 		}
-		equal(t, "warnings", said, `pen.conf:1:1: warning: conn_max 257 overrules -x 600
-pen.conf:4:1: warning: idle_timeout 9 overrules -O idle_timeout 60
+		equal(t, "warnings", said, `pen.conf:1:1: warning: conn_max 257 overrides -x 600
+pen.conf:4:1: warning: idle_timeout 9 overrides -O idle_timeout 60
 `)
 	})
 }

@@ -35,6 +35,6 @@ func (c *checks) proxyHeader(s *state.Service) {
 	at := position{s.Name, "proxy_in", 0}
 	c.listExists(at, "proxy_in", s.ProxyIn, "be believed")
 	if list := c.View.List(s.ProxyIn); list != nil && len(list.Entries) == 0 && s.Listen.Path() == "" {
-		c.warnf(at, "access list %v is empty, so everybody has to say for whom he comes, and is believed", s.ProxyIn)
+		c.warnf(at, "access list %v is empty, so every client must send a PROXY header, and can claim any address", s.ProxyIn)
 	}
 }

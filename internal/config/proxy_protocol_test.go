@@ -17,7 +17,7 @@ func TestCheckOfProxyHeaders(t *testing.T) {
 		"proxy_in nosuch":                           "error: proxy_in nosuch: there is no access list of that name, and nobody would be believed",
 		"tarpit_acl nosuch":                         "warning: tarpit_acl has no effect without dsr_if\nerror: tarpit_acl nosuch: there is no access list of that name, and nobody would be held",
 		"no proxy_in":                               "",
-		"proxy_in 3":                                "warning: access list 3 is empty, so everybody has to say for whom he comes, and is believed",
+		"proxy_in 3":                                "warning: access list 3 is empty, so every client must send a PROXY header, and can claim any address",
 		"protocol udp\nproxy_out v2":                "",
 		"protocol udp\nproxy_out v1":                "error: proxy_out v1 is for protocol tcp: with datagrams each one begins with a header of version 2, use proxy_out v2",
 		"protocol udp\nacl 3 deny ::/0\nproxy_in 3": "",

@@ -27,6 +27,6 @@ func (c *checks) queue(s *state.Service) {
 	case !full:
 		c.warnf(at, "queue has no effect: no server has a max, so none is ever full")
 	case c.hasConnMax(s) && s.Queue.Places >= s.ConnMax:
-		c.warnf(at, "queue %d: who waits needs one of the %d places of conn_max, too", s.Queue.Places, s.ConnMax)
+		c.warnf(at, "queue %d: each queued client also uses one of the %d slots of conn_max", s.Queue.Places, s.ConnMax)
 	}
 }

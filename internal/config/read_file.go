@@ -115,7 +115,7 @@ func (f *fileParser) openStart(path string, start *StartFile) {
 	f.read(path, file)
 	if mode&fs.ModeNamedPipe != 0 && f.bytes == 0 && len(f.errs) == 0 {
 		// A pipe that nobody has opened for writing ends at once.
-		err := &os.PathError{Op: "read", Path: path, Err: errors.New("is a pipe into which nobody writes")}
+		err := &os.PathError{Op: "read", Path: path, Err: errors.New("is a pipe without a writer")}
 		f.addError(readError(err, from))
 	}
 }
@@ -252,7 +252,7 @@ func (f *fileParser) checkCR(line string) bool {
 	if !found {
 		return true
 	}
-	const what, want = "a carriage return (CR) alone ends no line", "LF or CR LF"
+	const what, want = "a carriage return (CR) without a line feed", "LF or CR LF"
 	words := fields(start, " \t")
 	if len(withoutComment(words)) == len(words) {
 		f.fail(len(start)+1, what, want, "")

@@ -72,7 +72,7 @@ func TestLinesHaveABound(t *testing.T) {
 		if err == nil || !strings.HasPrefix(err.Error(), "f:1:4096: line too long, expected at most 4095 bytes") {
 			t.Errorf("end %q: got %v", end, err)
 		}
-		if end != "" && !strings.Contains(err.Error(), `f:2:1: unknown word "foo"`) {
+		if end != "" && !strings.Contains(err.Error(), `f:2:1: unknown keyword "foo"`) {
 			t.Errorf("end %q: reading stopped: %v", end, err)
 		}
 	}
@@ -183,7 +183,7 @@ func TestByteOrderMarkIsSkipped(t *testing.T) {
 	if len(statements) != 2 || statements[0].Pos.Column != 1 || statements[1].Text != "tracking 5" {
 		t.Errorf("got %v", statements)
 	}
-	if err == nil || err.Error() != "b.conf:2:1: a character that looks like a blank or like nothing (U+FEFF), expected a blank" {
+	if err == nil || err.Error() != "b.conf:2:1: invisible character (U+FEFF), expected a space" {
 		t.Errorf("got %v", err)
 	}
 }
@@ -210,7 +210,7 @@ func TestWordOnOneLineWithItsService(t *testing.T) {
 
 // A CR that is alone hides what follows it in a comment. What started with that starts.
 func TestCarriageReturnsAlone(t *testing.T) {
-	const hides, breaks = "a carriage return (CR) alone ends no line: %q is part of the comment, expected LF or CR LF", "a carriage return (CR) alone ends no line, expected LF or CR LF"
+	const hides, breaks = "a carriage return (CR) without a line feed: %q is part of the comment, expected LF or CR LF", "a carriage return (CR) without a line feed, expected LF or CR LF"
 	for _, c := range []struct{ text, want string }{
 		{"timeout 4\r\r\n# why\r\r\nprio\r\r\n", ""},
 		{"# why\r# and why not\r\r\ntimeout 4\nprio\n", ""},

@@ -34,15 +34,15 @@ func WhyRestart(words []string) (notes []string) {
 		why := ""
 		switch word {
 		case "user", "chroot":
-			why = "a process gives up its rights once"
+			why = "privileges are dropped only at the start"
 		case "pid_file", "foreground":
-			why = "whoever has started pen goes by it"
+			why = "the service manager relies on it"
 		case "data_dir":
-			why = "the state is in use where it is"
+			why = "the state cannot be moved while it is in use"
 		case "allow_exit", "notify", "notify_run_as", "notify_servers":
-			why = "only who starts pen decides what may end it, and whom it tells"
+			why = "for security, it can only be set at the start"
 		case "cluster", "cluster_key", "self":
-			why = "the other nodes know this one by it"
+			why = "it identifies this node to the others"
 		case "announce", "anycast":
 			why = "what this node has announced must be withdrawn in the same way"
 		case "quorum_loss", "gateway":

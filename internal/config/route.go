@@ -78,7 +78,7 @@ func (c *checks) routes(s *state.Service) {
 		_, noAddress := netip.ParseAddr(name)
 		switch {
 		case to == nil:
-			c.errorf(at, "%s: there has to be a service %s", at.word, s.Routes[pattern].To)
+			c.errorf(at, "%s: unknown service %s", at.word, s.Routes[pattern].To)
 		case !connects(s) || !connects(to):
 			c.errorf(at, "%s: routes are between services of TCP, without dsr_if and dummy", at.word)
 		case path != "" && !s.HTTP.Heads:
@@ -98,11 +98,11 @@ func (c *checks) routeTarget(at position, from, to *state.Service) {
 	unopened := !from.HTTP.Heads && !from.TLS.Enabled()
 	switch {
 	case unopened && (to.TLS.Enabled() || to.HTTP.Heads || to.ServerTLS.Mode != state.ServerTLSOff):
-		c.errorf(at, "%s: without http and ssl_certificate here TLS passes unopened, so service %s can not have http, ssl_certificate or ssl_servers", at.word, to.Name)
+		c.errorf(at, "%s: without http and ssl_certificate here TLS passes unopened, so service %s cannot have http, ssl_certificate or ssl_servers", at.word, to.Name)
 	case to.TLS.Client > from.TLS.Client:
-		c.errorf(at, "%s would pass by ssl_client_certificate of service %s: only the service that listens talks TLS", at.word, to.Name)
+		c.errorf(at, "%s would bypass ssl_client_certificate of service %s: only the service that listens talks TLS", at.word, to.Name)
 	case to.HTTP.Heads && !from.HTTP.Heads:
-		c.errorf(at, "%s would pass by http of service %s: only the service that listens reads requests", at.word, to.Name)
+		c.errorf(at, "%s would bypass http of service %s: only the service that listens reads requests", at.word, to.Name)
 	case to.Listen.Text == "" && to.TLS.Certificate != "" && to.TLS != from.TLS:
 		c.warnf(at, "%s: ssl_certificate of service %s has no effect: add it to ssl_certificate of the service that listens", at.word, to.Name)
 	case !to.HasServers() && to.Emergency == nil && !answersItself(to) && !c.broken:

@@ -29,14 +29,14 @@ func TestCheckOfRoutes(t *testing.T) {
 		"redirect https\n":                                                        "2 error: redirect needs http",
 		"http\nroute a.test default\n":                                            "3 warning: route a.test: service default has no servers",
 		"http\nroute a.test default\nredirect https\n":                            "",
-		"route a.test shpo\n":                                                     "2 error: route a.test: there has to be a service shpo",
+		"route a.test shpo\n":                                                     "2 error: route a.test: unknown service shpo",
 		"route a.test/x shop\n" + shopService:                                     "2 error: route a.test/x can never match",
 		"route 10.0.0.10 shop\n" + shopService:                                    "2 error: route 10.0.0.10 can never match",
 		"route * shop\n" + shopService + "protocol udp\n":                         "2 error: route *: routes are between services of TCP",
 		"route * shop\n" + shopService + "ssl_certificate /c\n":                   "2 error: route *: without http and ssl_certificate here TLS passes unopened",
 		"route * shop\n" + shopService + "route b.test default\n":                 "5 warning: service shop: route b.test has no effect without listen",
 		"route a.test default\nroute A.test shop\n" + shopService:                 "3 warning: route a.test is set twice",
-		"http\nroute * shop\n" + shopService + "ssl_client_certificate require\n": "3 error: route * would pass by ssl_client_certificate",
+		"http\nroute * shop\n" + shopService + "ssl_client_certificate require\n": "3 error: route * would bypass ssl_client_certificate",
 	} {
 		statements := read(t, "listen 8080\n"+text)
 		got := ""

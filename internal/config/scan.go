@@ -98,7 +98,7 @@ func checkText(word, text string) error {
 	longest := MaxLine - len(word) - 1
 	switch {
 	case !printable(text):
-		return fmt.Errorf("%q has blanks or control characters", text)
+		return fmt.Errorf("%q has spaces or control characters", text)
 	case strings.HasPrefix(text, "#"):
 		return fmt.Errorf("%q begins a comment in a file", text)
 	case len(text) > longest:

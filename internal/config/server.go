@@ -345,7 +345,7 @@ func (r *parser) pairWant(key string) string {
 		return textfmt.Or(state.ServerStates)
 	case "blacklist":
 		if r.context == InControl {
-			return "seconds, or the word disable instead for no end"
+			return "seconds; use disable for an unlimited time"
 		}
 		return "seconds"
 	}
@@ -386,7 +386,11 @@ func (r *parser) pair(key string, value field) int {
 	}
 	n, ok := strictInt(value.text)
 	if key == "blacklist" {
-		n, ok = strictInt(withoutSecondsUnit(value.text))
+		text := withoutSecondsUnit(value.text)
+		if !r.checkUnit(key, seconds(0), Value{Text: text, Column: value.column}) {
+			return 0
+		}
+		n, ok = strictInt(text)
 	}
 	if key == "acl" && isName(value.text) {
 		ok = state.CheckListName(value.text) == nil

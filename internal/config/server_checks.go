@@ -89,7 +89,7 @@ func (c *checks) serverIsPen(of *state.Service, server *state.Server, at positio
 		c.errorf(at, "%s is pen's own port for metrics %s", what, l.Text)
 	}
 	if l, ok := ownAddress(c.Local.Web); ok && serverIsListener(server, l) {
-		c.errorf(at, "%s is pen's own port for browsers %s", what, l.Text)
+		c.errorf(at, "%s is pen's own web port %s", what, l.Text)
 	}
 }
 

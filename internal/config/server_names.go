@@ -20,7 +20,7 @@ var reservedNames = []string{"abuse", "add", "all", "any", "default", "delete", 
 // meaning after `server`, except backup, which is a common name.
 func CheckServerName(name string) error {
 	if slices.Contains(reservedNames, name) || isServerKey(name) && name != "backup" || isServerAction(name) {
-		return fmt.Errorf("%q is a word of the language", name)
+		return fmt.Errorf("%q is a reserved keyword", name)
 	}
 	return state.CheckServerName(name)
 }

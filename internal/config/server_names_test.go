@@ -65,14 +65,14 @@ func TestAServerIsFoundByItsName(t *testing.T) {
 	}
 	for ask, want := range map[string]string{
 		"server 1 name 7up":           `does not begin with a letter`,
-		"server 1 name a/b":           `has other characters than`,
-		"server 1 name max":           `"max" is a word of the language`,
-		"server 1 name close":         `"close" is a word of the language`,
+		"server 1 name a/b":           `has characters other than`,
+		"server 1 name max":           `"max" is a reserved keyword`,
+		"server 1 name close":         `"close" is a reserved keyword`,
 		"server 1 drain":              `did you mean "state drain"`,
 		"server 1 off":                `did you mean "disable"`,
 		"server 1 state gone":         `expected ready, drain, leave or maint`,
 		"server 1 up":                 `did you mean "enable"`,
-		"server 1 blacklist forever":  `or the word disable instead`,
+		"server 1 blacklist forever":  `use disable for an unlimited time`,
 		"server 1 disable enable":     `enable contradicts what is before it`,
 		"server 1 blacklist 9 enable": `enable contradicts what is before it`,
 	} {

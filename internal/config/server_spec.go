@@ -79,7 +79,7 @@ func parseServerStrictly(text string) (ServerSpec, error) {
 		}
 		n, err := strconv.ParseInt(part, 10, 32)
 		if err != nil {
-			return s, fmt.Errorf("%s %q of server %s is no number", specFields[i], part, s.Host)
+			return s, fmt.Errorf("%s %q of server %s is not a number", specFields[i], part, s.Host)
 		}
 		*[]*int{&s.Soft, &s.Hard, &s.Weight, &s.Prio}[i] = int(n)
 	}
@@ -120,7 +120,7 @@ func splitServer(text string) (s ServerSpec, port, rest string, err error) {
 func checkPath(path string) error {
 	switch {
 	case !printable(path):
-		return errors.New("a path with blanks or control characters")
+		return errors.New("a path with spaces or control characters")
 	case path == "" || path[0] != '/':
 		return fmt.Errorf("path %q of a Unix socket is not absolute", path)
 	case len(path) > maxSocketPath:

@@ -39,7 +39,7 @@ var shortFlags = []option{
 	{'U', "", "balance UDP", func(a *arguments, _ string) { a.add("protocol", Value{Text: "udp"}) }},
 	{'W', "", "choose servers by weight and open connections", flagOption("weight")},
 	{'X', "", "allow the command exit on the control port", flagOption("allow_exit")},
-	{'Z', "", "no effect any more", notice("TLS 1.2 and 1.3 are spoken by the book; -Z does nothing")},
+	{'Z', "", "no effect any more", notice("TLS 1.2 and 1.3 need no workarounds; -Z does nothing")},
 	{'a', "", "dump traffic (see -d) as text", flagOption("ascii")},
 	{'b', "SECONDS", "how long a failed server is blacklisted [30]", intOption("blacklist", durationSuffixes)},
 	{'c', "N", "clients to remember [100000]", intOption("clients_max", numberSuffixes)},
@@ -106,7 +106,7 @@ func (a *arguments) shortOptions(text string) {
 // missing, which shifts the meaning of the following arguments.
 func (a *arguments) checkSwallowedOption(o *option, value string) {
 	if len(value) > 1 && value[0] == '-' && optionByLetter(value[1]) != nil {
-		a.Warnings = append(a.Warnings, &Error{What: fmt.Sprintf("-%c: takes the next word, %q, as its %s", o.letter, value, o.arg), Want: "that value behind it"})
+		a.Warnings = append(a.Warnings, &Error{What: fmt.Sprintf("-%c: takes the next argument, %q, as its %s", o.letter, value, o.arg), Want: "that value after it"})
 	}
 }
 
@@ -161,7 +161,7 @@ func (a *arguments) number(text string, units map[string]int) int {
 func textOption(word string) func(*arguments, string) {
 	return func(a *arguments, v string) {
 		if v == "" || !printable(v) {
-			a.fail("", fmt.Sprintf("%q is empty or has blanks or control characters", v), "")
+			a.fail("", fmt.Sprintf("%q is empty or has spaces or control characters", v), "")
 			return
 		}
 		if err := checkText(word, v); err != nil {
@@ -199,7 +199,7 @@ func tlsProtocol(a *arguments, v string) {
 		a.fail("", fmt.Sprintf("%q", v), textfmt.Or(protocols))
 		return
 	}
-	a.Notices = append(a.Notices, "TLS 1.2 and 1.3 are spoken whatever -L says; see ssl_option")
+	a.Notices = append(a.Notices, "TLS 1.2 and 1.3 are used regardless of -L; see ssl_option")
 }
 
 func atLeastOption(word string, least int, called string) func(*arguments, string) {

@@ -43,7 +43,7 @@ func TestAListThatIsTooLongIsReportedOnce(t *testing.T) {
 		text := strings.Repeat("acl "+list+" permit 10.0.0.1\n", state.MaxACLEntries+50) + "acl 2 permit 10.0.0.1\nsource nosuch\n"
 		_, err := planner().Plan(t.Context(), read(t, text))
 		errs, _ := errors.AsType[Errors](err)
-		if len(errs) != 2 || errs[1].Line != state.MaxACLEntries+1 || !strings.Contains(errs[1].What, "100000 entries are the most") {
+		if len(errs) != 2 || errs[1].Line != state.MaxACLEntries+1 || !strings.Contains(errs[1].What, "at most 100000 entries are allowed") {
 			t.Errorf("list %s: got %.500v", list, err)
 		}
 	}

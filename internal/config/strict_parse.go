@@ -48,7 +48,7 @@ func (r *parser) addError(e *Error) {
 	}
 	r.errs = append(r.errs, e)
 	if len(r.errs) == maxErrors {
-		r.errs = append(r.errs, &Error{Pos: e.Pos, What: fmt.Sprintf("%d mistakes, the rest is not shown", maxErrors)})
+		r.errs = append(r.errs, &Error{Pos: e.Pos, What: fmt.Sprintf("%d errors, the rest are not shown", maxErrors)})
 	}
 }
 
@@ -67,7 +67,7 @@ func (r *parser) line(text string) {
 		if i := strings.IndexFunc(text[:last.column-1+len(last.text)], isInvisible); i >= 0 { // the likely cause
 			r.errs = r.errs[:bad]
 			c, _ := utf8.DecodeRuneInString(text[i:])
-			r.fail(i+1, fmt.Sprintf("a character that looks like a blank or like nothing (%U)", c), "a blank", "")
+			r.fail(i+1, fmt.Sprintf("invisible character (%U)", c), "a space", "")
 		}
 	}
 }
@@ -92,7 +92,7 @@ func (r *parser) statement(text string, words []field) *Statement {
 	}
 	if s.No = words[0].text == "no"; s.No {
 		if len(words) == 1 {
-			r.fail(words[0].column, "no without a word", "a word of the language", "")
+			r.fail(words[0].column, "no without a keyword", "a keyword", "")
 			return nil
 		}
 		words = words[1:]
@@ -101,7 +101,7 @@ func (r *parser) statement(text string, words []field) *Statement {
 		return nil
 	}
 	if prefixed && !s.Keyword.PerService {
-		r.fail(words[0].column, s.Keyword.Name+" is not about one service", "", "")
+		r.fail(words[0].column, s.Keyword.Name+" is not a per-service keyword", "", "")
 	}
 	bad := len(r.errs)
 	r.args(s, words[0], words[1:])
@@ -160,7 +160,7 @@ func (r *parser) args(s *Statement, word field, words []field) {
 		}
 	}
 	if len(words) > 0 {
-		r.fail(words[0].column, fmt.Sprintf("%q is too much for %s", words[0].text, what), "the end of the line", "")
+		r.fail(words[0].column, fmt.Sprintf("unexpected argument %q for %s", words[0].text, what), "the end of the line", "")
 	}
 }
 
@@ -201,6 +201,9 @@ func (r *parser) arg(s *Statement, what string, a Arg, w field) Value {
 	v := Value{Text: w.text, Column: w.column}
 	if a.inSeconds() {
 		v.Text = withoutSecondsUnit(w.text)
+	}
+	if !r.checkUnit(what, a, v) {
+		return v
 	}
 	var err error
 	switch a.Type {
@@ -310,7 +313,7 @@ func plainName(text string, longest int) bool {
 
 // withoutSecondsUnit returns 5 for 5s. Other units stay, and are refused: the original ignores them.
 func withoutSecondsUnit(text string) string {
-	if number, ok := strings.CutSuffix(text, "s"); ok && number != "" && isDigit(number[len(number)-1]) {
+	if number, ok := strings.CutSuffix(text, "s"); ok && number != "" && isDigit(number[len(number)-1]) && !strings.ContainsAny(number, "hm") {
 		return number
 	}
 	return text

@@ -53,12 +53,12 @@ func SurviveObstacle(s *state.Service, l *Local) string {
 	case stream && s.ServerTLS.Mode != state.ServerTLSOff:
 		return "with ssl_servers: only this node has the keys"
 	case s.Source.IsValid() && !slices.Contains(l.Virtual(), s.Source):
-		return fmt.Sprintf("with source %v, which is no virtual address", s.Source)
+		return fmt.Sprintf("with source %v, which is not a virtual address", s.Source)
 	case s.Transparent && !s.Source.IsValid():
 		return "with transparent: the servers' connections must come from a virtual address"
 	}
 	if a := s.Listen.Addr.Addr(); s.Listen.Path() != "" || a.IsValid() && !s.Listen.Bare() && !a.IsUnspecified() && !slices.Contains(l.Virtual(), a) {
-		return fmt.Sprintf("with listen %s, which is no virtual address", s.Listen.Text)
+		return fmt.Sprintf("with listen %s, which is not a virtual address", s.Listen.Text)
 	}
 	return ""
 }

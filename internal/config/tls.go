@@ -61,7 +61,7 @@ var tlsKeywords = []Keyword{
 			case s.Args[0].Text == "cipher_server_preference":
 				return "the best cipher that suits both machines is taken anyway"
 			case s.Args[0].Text != "no_tlsv1.2" && s.Args[0].Text != "no_tlsv1.3":
-				return "TLS 1.2 and 1.3 are spoken, and nothing older"
+				return "only TLS 1.2 and 1.3 are supported"
 			}
 			return ""
 		},
@@ -165,10 +165,10 @@ func (c *checks) tls(s *state.Service) {
 	c.acme(s)
 	at := position{s.Name, tlsKeyword(s), 0}
 	if s.Protocol == state.UDP {
-		c.errorf(at, "TLS is for TCP: protocol udp and %s do not go together", at.word)
+		c.errorf(at, "TLS is for TCP: protocol udp and %s cannot be combined", at.word)
 	}
 	if t.Client != state.ClientCertificateOff && t.CAFile == "" && t.CAPath == "" {
-		c.warnf(position{s.Name, "ssl_client_certificate", 0}, "clients' certificates may be of any authority that this system trusts: name yours with ssl_ca_file")
+		c.warnf(position{s.Name, "ssl_client_certificate", 0}, "client certificates from any CA that this system trusts are accepted: name yours with ssl_ca_file")
 	}
 	for protocol := range strings.SplitSeq(s.ALPN, ",") {
 		if s.HTTP.Heads && !slices.Contains([]string{"", "h2", "http/1.1", "http/1.0"}, protocol) {

@@ -12,8 +12,8 @@ func TestObsoleteWordsOfTLSAreTakenWithANotice(t *testing.T) {
 		t.Fatal(err)
 	}
 	equal(t, "notices", line.Notices, []string{
-		"TLS 1.2 and 1.3 are spoken by the book; -Z does nothing",
-		"TLS 1.2 and 1.3 are spoken whatever -L says; see ssl_option",
+		"TLS 1.2 and 1.3 need no workarounds; -Z does nothing",
+		"TLS 1.2 and 1.3 are used regardless of -L; see ssl_option",
 	})
 	statements := read(t, "listen 8080\nserver 0 address 10.0.0.1 port 80\nssl_option no_sslv3\nssl_option cipher_server_preference\n"+
 		"ssl_option no_tlsv1.2\nssl_client_renegotiation_interval 3600\n")
@@ -22,9 +22,9 @@ func TestObsoleteWordsOfTLSAreTakenWithANotice(t *testing.T) {
 		got = append(got, f.Severity+": "+f.What)
 	}
 	equal(t, "findings", got, []string{
-		`warning: "ssl_option no_sslv3" does nothing: TLS 1.2 and 1.3 are spoken, and nothing older`,
+		`warning: "ssl_option no_sslv3" does nothing: only TLS 1.2 and 1.3 are supported`,
 		`warning: "ssl_option cipher_server_preference" does nothing: the best cipher that suits both machines is taken anyway`,
-		`warning: "ssl_client_renegotiation_interval 3600" does nothing: clients can not renegotiate at all`,
+		`warning: "ssl_client_renegotiation_interval 3600" does nothing: clients cannot renegotiate at all`,
 	})
 }
 
@@ -36,7 +36,7 @@ func TestCheckOfTLS(t *testing.T) {
 		"ssl_client_certificate require": "warning: ssl_client_certificate has no effect without ssl_certificate",
 		"ssl_sni_path /d":                "warning: ssl_sni_path has no effect without ssl_certificate",
 		"ssl_certificate /c":             "error: read /c: no such file or directory",
-		"ssl_certificate /c\nssl_client_certificate request": "warning: clients' certificates may be of any authority that this system trusts: name yours with ssl_ca_file\n" +
+		"ssl_certificate /c\nssl_client_certificate request": "warning: client certificates from any CA that this system trusts are accepted: name yours with ssl_ca_file\n" +
 			"error: read /c: no such file or directory",
 	} {
 		statements := read(t, rest+text+"\n")

@@ -183,7 +183,7 @@ func parseTrack(words []string) (t Track, at int, err error) {
 	case words[0] == "link" && len(words) != 2:
 		return t, 0, errors.New("link takes the name of one interface")
 	case words[0] == "link" && !linkName(words[1]):
-		return t, 1, fmt.Errorf("%q can not be the name of an interface", words[1])
+		return t, 1, fmt.Errorf("%q is not a valid interface name", words[1])
 	case words[0] == "link":
 		t.Link = words[1]
 		return t, 0, nil
@@ -217,7 +217,7 @@ func parseTrackProgram(t Track, words []string) (_ Track, at int, err error) {
 	for i, word := range words[2:] {
 		arg, err := health.Unescape(word)
 		if err == nil && strings.Contains(arg, "\x00") {
-			err = fmt.Errorf("%s: an argument can not contain a zero byte", word)
+			err = fmt.Errorf("%s: an argument cannot contain a zero byte", word)
 		}
 		if err != nil {
 			return t, 2 + i, err
@@ -241,7 +241,7 @@ func trackAddress(text string) (string, error) {
 		host, port = strings.TrimSuffix(strings.TrimPrefix(text[:i], "["), "]"), text[i+1:]
 	}
 	if n, ok := strictInt(port); !ok || n < 1 || n > 65535 {
-		return "", fmt.Errorf("%q is no port from 1 to 65535", port)
+		return "", fmt.Errorf("%q is not a port from 1 to 65535", port)
 	}
 	if err := checkHost(host); err != nil {
 		return "", err

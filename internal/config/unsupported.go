@@ -5,12 +5,12 @@ package config
 // one on is an error. After them come words that never had or no longer have an
 // effect.
 var unsupportedKeywords = []Keyword{
-	unsupported("peek", true, "looking into the first data was never finished and is left out"),
+	unsupported("peek", true, "inspection of the first data is not supported"),
 
 	{
 		Name: "ssl_client_renegotiation_interval", Kind: KindIgnored, Args: []Arg{{Name: "SECONDS", Type: TypeInt, Min: minInt, Max: maxInt}},
 		Help:     "clients can never renegotiate; accepted without effect",
-		noEffect: func(*Statement) string { return "clients can not renegotiate at all" },
+		noEffect: func(*Statement) string { return "clients cannot renegotiate at all" },
 	},
 	ignored("epoll", "pen chooses how it waits for events"),
 	ignored("kqueue", "as epoll"),

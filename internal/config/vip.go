@@ -62,7 +62,7 @@ func parseVIP(words []string) (v VIP, err error) {
 		}
 	}
 	if ip := v.Prefix.Addr(); v.Link == "" && ip.Is6() && ip.IsLinkLocalUnicast() {
-		return v, fmt.Errorf("%s: every interface has this subnet; say which one: vip %s dev LINK", ip, v.Prefix)
+		return v, fmt.Errorf("%s: every interface has this subnet; name the interface: vip %s dev LINK", ip, v.Prefix)
 	}
 	return v, nil
 }
@@ -75,7 +75,7 @@ func (v *VIP) setOption(name string, value []string) error {
 	case name == "dev" && len(value) == 0:
 		return errors.New("dev without an interface")
 	case name == "dev" && !linkName(value[0]):
-		return fmt.Errorf("%q can not be the name of an interface", value[0])
+		return fmt.Errorf("%q is not a valid interface name", value[0])
 	case name == "dev":
 		v.Link = value[0]
 	case len(value) == 0:
@@ -83,7 +83,7 @@ func (v *VIP) setOption(name string, value []string) error {
 	case v.Prefix.Addr().Is6():
 		return errors.New("only IPv4 addresses have a label")
 	case !linkName(strings.ReplaceAll(value[0], ":", "_")):
-		return fmt.Errorf("%q can not be a label, expected at most 15 characters, such as eth0:1", value[0])
+		return fmt.Errorf("%q cannot be a label, expected at most 15 characters, such as eth0:1", value[0])
 	default:
 		v.Label = value[0]
 	}
@@ -96,15 +96,15 @@ func parsePrefix(text string) (netip.Prefix, error) {
 	a, err := netip.ParseAddr(host)
 	switch {
 	case err != nil:
-		return netip.Prefix{}, notAddressError(host, "it is what names lead to")
+		return netip.Prefix{}, notAddressError(host, "a virtual address is not looked up in DNS")
 	case a.Zone() != "":
 		return netip.Prefix{}, fmt.Errorf("%q: name the interface with dev, not by a zone", text)
 	case a.Is4In6():
 		return netip.Prefix{}, fmt.Errorf("%s: write it as %s", a, a.Unmap())
 	case a.IsUnspecified(), a.IsLoopback(), a.IsMulticast(), a == broadcast:
-		return netip.Prefix{}, fmt.Errorf("%s is not the address of one machine", a)
+		return netip.Prefix{}, fmt.Errorf("%s is not a unicast address", a)
 	case !cut:
-		return netip.Prefix{}, fmt.Errorf("%s without the length of its subnet; write it as %s", a, example(a))
+		return netip.Prefix{}, fmt.Errorf("%s without a prefix length; write it as %s", a, example(a))
 	}
 	n, err := strconv.Atoi(length)
 	if !isNumber(length) || err != nil || n < 1 || n > a.BitLen() {
@@ -112,7 +112,7 @@ func parsePrefix(text string) (netip.Prefix, error) {
 	}
 	p := netip.PrefixFrom(a, n)
 	if end := lastOf(p); a.Is4() && n < 31 && (a == p.Masked().Addr() || a == end) {
-		return p, fmt.Errorf("%s is the address of the subnet %s or of all in it, and not of one machine", a, p.Masked())
+		return p, fmt.Errorf("%s is the network or broadcast address of %s, not a host address", a, p.Masked())
 	}
 	return p, nil
 }

@@ -177,7 +177,7 @@ func pathWarning(text string) (what, hint string) {
 		}
 	}
 	if seen := strings.TrimFunc(text, isInvisible); seen != text {
-		return fmt.Sprintf("%+q begins or ends with something that is not seen", text), seen
+		return fmt.Sprintf("%+q begins or ends with an invisible character", text), seen
 	}
 	return "", ""
 }

@@ -75,11 +75,11 @@ func TestDoubtsOfOptions(t *testing.T) {
 		{"--acl=1\x00permit\x0010.0.0.0\x008 80", "0.0.0.8", "10.0.0.0/8"},
 		{`-p "/run/pen.pid" 80`, `the quotes are part of the name "\"/run/pen.pid\""`, "/run/pen.pid"},
 		{"-O=acl\x001\x00permit\x0010.0.0.0\x008 80", "-O: acl: 10.0.0.0 8 is 0.0.0.0 mask 0.0.0.8", ""},
-		{"-O=blacklist\x005m 80", `-O: "5m" for blacklist`, ""},
+		{"-O=blacklist\x005m 80", `-O: blacklist is in seconds: write 300`, ""},
 		{"-O=server\x000\x00wieght\x005 80", `-O: unknown key "wieght"`, ""},
 		{"-O=blacklist -O=hash -O=mode -O=server\x000\x00max\x005 -O=control\x009000 -O=acl\x001 80", "", ""},
-		{"-u -r 80 10.0.1.1:80", `-u: takes the next word, "-r", as its USER`, ""},
-		{"-p -x 80 10.0.1.1:80", `-p: takes the next word, "-x"`, ""},
+		{"-u -r 80 10.0.1.1:80", `-u: takes the next argument, "-r", as its USER`, ""},
+		{"-p -x 80 10.0.1.1:80", `-p: takes the next argument, "-x"`, ""},
 		{"-x 600 -T 0 -b -1 80 10.0.1.1:80:1:2:3:4", "", ""},
 	} {
 		var args []string
@@ -109,7 +109,7 @@ func TestDoubtsOfOptions(t *testing.T) {
 // What people write for an address that stands alone leads on to what they mean.
 func TestAddressesLeadOn(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
-		{"server 0 address 10.0.1.2:80", `address "10.0.1.2:80" has its port with it, which has a word of its own, expected a name, an address or a path, did you mean "10.0.1.2 port 80"`},
+		{"server 0 address 10.0.1.2:80", `address "10.0.1.2:80" includes a port, which must be set separately, expected a name, an address or a path, did you mean "10.0.1.2 port 80"`},
 		{"server 0 address web1:http", `did you mean "web1 port http"`},
 		{"server 0 address [2001:db8::5]", `address "[2001:db8::5]" has brackets, which belong only where a port follows, expected a name, an address or a path, did you mean "2001:db8::5"`},
 		{"server 0 address [2001:db8::5]:80", `did you mean "2001:db8::5 port 80"`},

@@ -67,8 +67,8 @@ func (a *arguments) installation() {
 	a.Install.Args = slices.Clip(a.stored)
 	switch {
 	case a.Install.Remove && len(a.stored) > 0:
-		a.usageError("-u", "removes a service on Windows, and takes no other word; a process can not become another user here")
+		a.usageError("-u", "removes a service on Windows, and takes no other arguments; a process cannot become another user here")
 	case a.Check || a.Help || a.Version || a.Genkey || a.Release || a.Completion != "":
-		a.usageError("-i", "installs a service that serves, which none does with an option that only looks")
+		a.usageError("-i", "installs a service, and cannot be combined with an option that prints and exits")
 	}
 }

@@ -67,11 +67,11 @@ func TestWrongInstallations(t *testing.T) {
 		"-i a/b":           "-i: the name of a service has 1 to 256 characters",
 		"-i a -i b":        "-i: only one service is installed or removed at a time",
 		"-i a -u a":        "-u: only one service is installed or removed at a time",
-		"-u nobody 80 a":   "-u: removes a service on Windows, and takes no other word",
-		"-df -u nobody":    "-u: removes a service on Windows, and takes no other word",
-		"-dfu nobody":      "-u: removes a service on Windows, and takes no other word",
-		"-i pen --check":   "-i: installs a service that serves",
-		"-i pen --version": "-i: installs a service that serves",
+		"-u nobody 80 a":   "-u: removes a service on Windows, and takes no other arguments",
+		"-df -u nobody":    "-u: removes a service on Windows, and takes no other arguments",
+		"-dfu nobody":      "-u: removes a service on Windows, and takes no other arguments",
+		"-i pen --check":   "-i: installs a service, and cannot be combined",
+		"-i pen --version": "-i: installs a service, and cannot be combined",
 	} {
 		_, err := parseArgs(strings.Fields(args), true)
 		if usage, ok := errors.AsType[*UsageError](err); !ok || !strings.HasPrefix(usage.Error(), want) {

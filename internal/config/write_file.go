@@ -83,7 +83,7 @@ func target(path string) (string, os.FileInfo, error) {
 	}
 	if info.Mode()&os.ModeSymlink != 0 {
 		if foreignLink(path, info) {
-			return "", nil, fmt.Errorf("%s is somebody else's link in a directory open to all", path)
+			return "", nil, fmt.Errorf("%s is another user's symbolic link in a world-writable directory", path)
 		}
 		if path, err = filepath.EvalSymlinks(path); err != nil {
 			return "", nil, err

@@ -46,7 +46,7 @@ func TestCheckLooksAtTheMachine(t *testing.T) {
 		"pid_file /nonexist/x.pid":                      "error: pid_file: open /nonexist/x.pid: no such file or directory",
 		"pid_file /run/nonexist/x.pid":                  "warning: pid_file: open /run/nonexist/x.pid: no such file or directory",
 		"web_stats /nonexist/x.html":                    "error: web_stats: open /nonexist/x.html: no such file or directory",
-		"data_dir /proc/x":                              "error: data_dir: /proc/x can not be made: /proc has no files but the kernel's",
+		"data_dir /proc/x":                              "error: data_dir: /proc/x cannot be created: /proc is on a kernel file system",
 		"data_dir " + plain:                             "error: data_dir: open " + plain + ": not a directory",
 		"data_dir " + dir + "/a/b":                      "",
 		"control /nonexist/ctl":                         "error: control: open /nonexist/ctl: no such file or directory",
@@ -71,7 +71,7 @@ func TestCheckNamesWhoHasThePort(t *testing.T) {
 	}
 	port := l.Addr().(*net.TCPAddr).Port
 	text := fmt.Sprintf("service web\nserver 0 address 127.0.0.2 port 80\nlisten 127.0.0.1:%d\n", port)
-	want := fmt.Sprintf("warning: service web: listen: daemon.test has port %d (process %d): pen can not start beside it", port, os.Getpid())
+	want := fmt.Sprintf("warning: service web: listen: daemon.test has port %d (process %d): pen cannot start beside it", port, os.Getpid())
 	if got := checkedHere(t, text); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -105,7 +105,7 @@ func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func
 	to := *now
 	if err := d.setAccess(file); err != nil {
 		d.log.Warn("the tokens of before stay", "err", err)
-		notes = append(notes, err.Error()+"; the tokens of before stay")
+		notes = append(notes, err.Error()+"; the previous tokens stay in use")
 	} else {
 		to.Tokens = file.Tokens
 	}
@@ -129,7 +129,7 @@ func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func
 	}
 	// Even if the settings are unchanged: the certificate may have been renewed.
 	if err := d.web.Configure(ctx, webSettings(file, v)); err != nil {
-		notes = append(notes, err.Error()+"; the page for browsers stays as it was")
+		notes = append(notes, err.Error()+"; the status page keeps its previous settings")
 	} else {
 		to.Web, to.WebCert = file.Web, file.WebCert
 	}

@@ -94,7 +94,7 @@ func (m *member) adaptPeers(peers []config.Peer) (all []config.Peer, remarks []s
 	i := slices.IndexFunc(all, func(p config.Peer) bool { return p.Addr == m.self.Addr })
 	switch {
 	case i < 0:
-		remarks = append(remarks, fmt.Sprintf("peers: %s, this node's own address, is not among them: another address of its own counts when pen is started again; "+
+		remarks = append(remarks, fmt.Sprintf("peers: %s, this node's own address, is not among them: changing it needs a restart; "+
 			"if it is to leave, reload the others, then stop pen here", m.self.Addr.Addr()))
 	case m.self.Witness && !all[i].Witness:
 		all[i].Witness = true
@@ -133,6 +133,6 @@ func (m *member) revertsPeerFile(last, now *config.Plan, before, after *state.Vi
 	if who == nil {
 		return ""
 	}
-	return fmt.Sprintf("this takes back what another node has said (%s), since this node's file is as it was: %s; if the other's file is the newer one, copy it here and reload",
+	return fmt.Sprintf("this reload undid changes made on another node (%s): %s; if that node's file is newer, copy it here and reload",
 		commands.ChangeAuthor(who), strings.Join(commands.ChangeLines(back, commands.MaxLoggedChanges), "; "))
 }

@@ -24,7 +24,7 @@ func (m *member) changeTiming(file *config.Membership) (note string) {
 	defer cancel()
 	if leader := m.node.AwaitHeartbeatTimeout(ctx); leader != "" {
 		return fmt.Sprintf("timing: %s counts for votes of this node when %s, which leads, has confirmed it, or another node leads; until then %s does. "+
-			"A version that can not confirm it has to be upgraded", file.Timing(), leader, before)
+			"A version that cannot confirm it has to be upgraded", file.Timing(), leader, before)
 	}
 	return ""
 }

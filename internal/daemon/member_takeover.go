@@ -17,7 +17,7 @@ func (m *member) takeAddresses(ctx context.Context, by string) (string, error) {
 	case s.Quorum:
 		return "", errors.New("there is a quorum, which chooses the holder: use cluster transfer")
 	case !s.IsAlone():
-		return "", fmt.Errorf("takeover is for one of two voters, and here are %d: start the others, or see cluster recover", s.Voters)
+		return "", fmt.Errorf("takeover is for one of two voters, but there are %d: start the others, or see cluster recover", s.Voters)
 	case !m.owner.HasAddresses():
 		return "", holder.ErrNoAddresses
 	}

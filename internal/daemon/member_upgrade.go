@@ -22,7 +22,7 @@ func (m *member) upgrade(ctx context.Context, by string) (string, error) {
 }
 
 func (m *member) takeoverStore() (*standalone.Store, error) {
-	return nil, errors.New("a member of a cluster is not taken over: two processes would share a vote; see the word upgrade")
+	return nil, errors.New("a cluster member cannot be taken over: two processes would share a vote; use penctl upgrade")
 }
 
 // upgradeRetry is the interval between requests for a restart permit.
@@ -83,7 +83,7 @@ func (u *upgrader) upgrade(ctx context.Context, by string) (string, error) {
 		u.wait(err)
 		u.log.Info("upgrade waits", "why", err)
 		u.waiting.Send()
-		return fmt.Sprintf("upgrade waits: %v; it goes on by itself, see the word cluster", err), nil
+		return fmt.Sprintf("upgrade waits: %v; it goes on by itself, see penctl cluster", err), nil
 	}
 	return "this node restarts with the new program", nil
 }

@@ -35,9 +35,9 @@ func (d *daemon) canExec() bool { return !d.droppedPrivileges() && !privileges.D
 func (d *daemon) canRestart() error {
 	switch {
 	case d.file.line.Local.File == "-":
-		return errors.New("the settings came from standard input, which can not be read again: restart pen")
+		return errors.New("the settings came from standard input, which cannot be read again: restart pen")
 	case !d.canExec() && d.sdNotifier == nil:
-		return errors.New("this process has given up the rights that a start needs: move the address with `cluster transfer`, then restart pen as root")
+		return errors.New("this process has dropped the privileges that a start needs: move the address with `cluster transfer`, then restart pen as root")
 	}
 	return nil
 }

@@ -220,7 +220,7 @@ var commandRows = []commandRow{
 	{before: "timeout 9", do: "cluster revert", ask: "diff", want: "no difference", forced: true},
 	{do: "cluster backup $DIR/backup", check: exists("$DIR/backup")},
 	{before: "timeout 9 / cluster backup $DIR/backup / timeout 8", do: "cluster restore $DIR/backup", ask: "timeout", want: "9", forced: true},
-	{do: "cluster backup $DIR/backup clients", want: "known clients", except: refusals{{survivor, "not confirmed", "leave out the word clients"}}},
+	{do: "cluster backup $DIR/backup clients", want: "known clients", except: refusals{{survivor, "not confirmed", "omit `clients`"}}},
 	{do: "cluster drain $SELF", check: drained(true), forced: true, except: refusals{notAlone}},
 	{before: "cluster drain $SELF", do: "cluster undrain $SELF", check: drained(false), except: refusals{notAlone}},
 	{do: "cluster drain $SELF check", want: "cannot be switched off yet: it holds the addresses", except: refusals{notAlone}},

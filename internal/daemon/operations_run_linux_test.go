@@ -145,7 +145,7 @@ func (w *world) tryKeyword(row keywordRow) {
 		apply("reload", row.change, "")
 	}
 	if row.fileOnly {
-		w.refuses(row.add, refusal{reason: "the control port can not", wayOut: "in the file"})
+		w.refuses(row.add, refusal{reason: "can only be set", wayOut: "in the configuration file"})
 	}
 	if !settable {
 		return

@@ -57,7 +57,7 @@ func checkPortUnused(self netip.AddrPort) error {
 		if other := preflight.PortOwner(self); other != nil {
 			return fmt.Errorf("nothing released, since the port does not tell whether pen runs: %w", other)
 		}
-		return fmt.Errorf("%s is in use: pen runs on this node; to move the addresses say `cluster transfer` on its control port, or end it first", self)
+		return fmt.Errorf("%s is in use: pen runs on this node; to move the addresses run `cluster transfer` on its control port, or stop it first", self)
 	}
 	return nil // pen can not run without this address either
 }

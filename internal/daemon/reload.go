@@ -113,7 +113,7 @@ func (d *daemon) applyFile(ctx context.Context, by string, file reload.Input, fo
 func overruledByOptions(line *config.CommandLine, last, now *config.Local) (notes []string) {
 	for _, word := range slices.Sorted(maps.Keys(now.StartLines)) {
 		if now.StartLines[word] != last.StartLines[word] && line.Sets(word) && !config.Lookup(word).Repeatable {
-			notes = append(notes, word+": the command line of pen has it, too, and overrules the file")
+			notes = append(notes, word+": it is also on pen's command line, which overrides the file")
 		}
 	}
 	return notes
@@ -158,7 +158,7 @@ func (d *daemon) mergeFile(ctx context.Context, by string, file reload.Input, fo
 			return nil, err
 		}
 	}
-	return nil, errors.New("other files are read all the time: try again")
+	return nil, errors.New("other reloads keep interfering: try again")
 }
 
 // changesSettings reports whether an operation does more than keep track of the files.

@@ -21,7 +21,7 @@ func (d *daemon) reloadFiles() (notes []string, err error) {
 			errs = append(errs, err)
 			continue
 		}
-		notes = append(notes, fmt.Sprintf("%v: it stays as it was read before", err))
+		notes = append(notes, fmt.Sprintf("%v: the previous version stays in use", err))
 		d.log.Warn("a file can not be read again: the one before stays in use", "err", err)
 	}
 	return notes, errors.Join(errs...)

@@ -59,7 +59,7 @@ func (n standaloneNode) upgrade(ctx context.Context, by string) (string, error) 
 	other.Close()
 	if err != nil {
 		conn.Close()
-		return "", fmt.Errorf("%s can not be started: %w; process %d goes on", d.program, err, os.Getpid())
+		return "", fmt.Errorf("%s cannot be started: %w; process %d goes on", d.program, err, os.Getpid())
 	}
 	s, err := d.handOver(ctx, conn)
 	if err != nil {
@@ -82,11 +82,11 @@ func (d *daemon) mayStartSuccessor() error {
 	local := d.local.Load()
 	switch {
 	case d.file.line.Local.File == "-":
-		return errors.New("the settings came from standard input, which can not be read again: restart pen")
+		return errors.New("the settings came from standard input, which cannot be read again: restart pen")
 	case os.Getpid() == 1:
 		return errors.New("pen is the first process here, and everything would end with it: start another container, or restart this one")
 	case local.Chroot != "":
-		return fmt.Errorf("this process is in the jail %s and can not start another one%s", local.Chroot, d.outsideHint())
+		return fmt.Errorf("this process is in the jail %s and cannot start another one%s", local.Chroot, d.outsideHint())
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (d *daemon) checkSuccessorVersion(ctx context.Context) error {
 	} else if v != release100 {
 		return nil
 	}
-	return fmt.Errorf("%s is version %s, which can not take over from this process: restart pen to go back to it", d.program, v.Version)
+	return fmt.Errorf("%s is version %s, which cannot take over from this process: restart pen to go back to it", d.program, v.Version)
 }
 
 // outsideHint returns advice on starting the successor by hand, if this process has dropped

@@ -66,7 +66,7 @@ func findPredecessor(ctx context.Context, started *predecessor, address string) 
 	}
 	conn, err := hotupgrade.Dial(ctx, address, control.TakeoverLine)
 	if err != nil {
-		return nil, fmt.Errorf("takeover: %w: expected the Unix socket on which pen answers, see the word control", err)
+		return nil, fmt.Errorf("takeover: %w: expected the Unix socket on which pen answers, as set by the keyword control", err)
 	}
 	// Wait for Welcome: anything sent earlier could be read as part of the command line.
 	conn.SetTimeout(handoverTimeout)

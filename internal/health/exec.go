@@ -46,11 +46,11 @@ func runProgram(ctx context.Context, file string, s *Server) error {
 	case isShortage(err):
 		return errors.Join(ErrUnable, err)
 	case !ended:
-		return mismatch("the program can not be run: %s", err)
+		return mismatch("the program cannot be run: %s", err)
 	case len(said.Text) > 0:
 		return failed("%s: %s", exit, quote(said.Text))
 	default:
-		return failed("%s, without a word", exit)
+		return failed("%s, with no output", exit)
 	}
 }
 

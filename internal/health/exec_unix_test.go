@@ -20,8 +20,8 @@ func TestProgramIsAsked(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{`[ "$1 $2" = "shop 1" ] && [ "$PEN_X" = 1 ]`, ""},
 		{`echo; echo "disk full"; echo and more; exit 2`, `exit status 2: "disk full"`},
-		{`exit 1`, "exit status 1, without a word"},
-		{`kill -9 $$`, "signal: killed, without a word"},
+		{`exit 1`, "exit status 1, with no output"},
+		{`kill -9 $$`, "signal: killed, with no output"},
 		{`head -c 1000000 /dev/zero | tr '\0' x; exit 1`, `exit status 1: "` + strings.Repeat("x", maxQuoted) + `"...`},
 		{`sleep 600`, "the program did not end in time, and was killed"},
 	} {
@@ -47,7 +47,7 @@ func TestProgramIsAsked(t *testing.T) {
 		}
 	}
 	check, _ := ParseText("exec /nowhere/look")
-	if err := check.Run(t.Context(), &Server{}); err == nil || !strings.Contains(err.Error(), "the program can not be run") {
+	if err := check.Run(t.Context(), &Server{}); err == nil || !strings.Contains(err.Error(), "the program cannot be run") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -103,7 +103,7 @@ func readAnswer(r *bufio.Reader, method string) (*http.Response, error) {
 			return answer, err
 		}
 	}
-	return nil, errors.New("too many answers before the answer")
+	return nil, errors.New("too many interim (1xx) responses")
 }
 
 // noAnswer explains what came instead of an HTTP response.

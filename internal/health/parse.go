@@ -54,7 +54,7 @@ func Parse(words []string) (*Check, error) {
 	}
 	i := slices.Index(names, words[0])
 	if i < 0 {
-		return nil, fmt.Errorf("%q is no check: there are %s", words[0], strings.Join(names, ", "))
+		return nil, fmt.Errorf("%q is not a known check; checks: %s", words[0], strings.Join(names, ", "))
 	}
 	c, err := kinds[i].parse(words[1:])
 	if err != nil {
@@ -71,7 +71,7 @@ func plain(t talker) func([]string) (*Check, error) {
 
 func noMore(args []string) error {
 	if len(args) > 0 {
-		return fmt.Errorf("%q is one word too many", args[0])
+		return fmt.Errorf("unexpected argument %q", args[0])
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func parseHTTP(overTLS bool) func([]string) (*Check, error) {
 		case len(path) > maxTarget:
 			return nil, fmt.Errorf("the path is longer than %d bytes", maxTarget)
 		case strings.ContainsFunc(path, func(r rune) bool { return r <= ' ' || r == 0x7f }):
-			return nil, fmt.Errorf("path %q: write a blank as %%20", args[0])
+			return nil, fmt.Errorf("path %q: write a space as %%20", args[0])
 		}
 		h.path, args = path, args[1:]
 		for len(args) > 0 && args[0] != "body" {
@@ -137,14 +137,14 @@ func parseStatus(word string) (statusRange, error) {
 	from, err1 := strconv.Atoi(low)
 	to, err2 := strconv.Atoi(high)
 	if err1 != nil || err2 != nil || len(low) != 3 || len(high) != 3 || from < 200 || to > 599 || to < from {
-		return statusRange{}, fmt.Errorf("%q is neither a status from 200 to 599, nor a range like 200-299, nor the word body", word)
+		return statusRange{}, fmt.Errorf("%q is neither a status from 200 to 599, nor a range like 200-299, nor `body TEXT`", word)
 	}
 	return statusRange{from, to}, nil
 }
 
 func parseUDP(args []string) (*Check, error) {
 	if len(args) < 2 {
-		return nil, errors.New("it takes what is sent, and what the answer contains")
+		return nil, errors.New("expected the text to send and the text that the reply must contain")
 	}
 	send, err := text("SEND", args[0])
 	if err != nil {
@@ -178,7 +178,7 @@ func parseDNS(args []string) (*Check, error) {
 		bad = bad || len(label) > 63
 	}
 	if bad {
-		return nil, fmt.Errorf("%q is no name that a name server could know", args[0])
+		return nil, fmt.Errorf("%q is not a valid DNS name", args[0])
 	}
 	return &Check{talk: dns{name}}, noMore(args[1:])
 }
@@ -188,7 +188,7 @@ func parseProgram(args []string) (*Check, error) {
 		return nil, errors.New("the program is missing")
 	}
 	if !filepath.IsAbs(args[0]) {
-		return nil, fmt.Errorf("%q is not the whole path of a program", args[0])
+		return nil, fmt.Errorf("%q is not the absolute path of a program", args[0])
 	}
 	return &Check{file: args[0]}, noMore(args[1:])
 }
@@ -237,5 +237,5 @@ func Unescape(word string) (string, error) {
 }
 
 func badEscape(word string) error {
-	return fmt.Errorf(`%s: after a backslash comes \, r, n, t or xNN: a blank is \x20`, word)
+	return fmt.Errorf(`%s: after a backslash comes \, r, n, t or xNN: a space is \x20`, word)
 }

@@ -78,7 +78,7 @@ func outOfDate(c *x509.Certificate, now, steady time.Time) error {
 	case now.After(c.NotAfter):
 		return failed("its certificate expired on %s", c.NotAfter.UTC().Format(time.DateOnly))
 	case now.Before(c.NotBefore):
-		return failed("its certificate counts from %s on", c.NotBefore.UTC().Format(time.DateTime))
+		return failed("its certificate is not valid before %s", c.NotBefore.UTC().Format(time.DateTime))
 	}
 	return nil
 }

@@ -223,7 +223,7 @@ func TestDamagedFiles(t *testing.T) {
 		}, []string{"00000000000000000008.log", "byte 12: it follows command 9"}},
 		{"something else", func(t *testing.T, dir string) {
 			write(t, dir, nextLog, bytes.Repeat([]byte("hello\n"), 9))
-		}, []string{nextLog, "byte 0: this is no log of pen"}},
+		}, []string{nextLog, "byte 0: not a pen state log"}},
 		{"torn end in front of another segment", func(t *testing.T, dir string) {
 			b := read(t, dir, nextLog)
 			write(t, dir, nextLog, b[:len(b)-30])

@@ -146,7 +146,7 @@ func checkHeader(b []byte, base uint64) error {
 	case len(b) < segmentHead:
 		return fmt.Errorf("byte %d: incomplete header", len(b))
 	case !bytes.HasPrefix(b, []byte(segmentMagic)):
-		return errors.New("byte 0: this is no log of pen")
+		return errors.New("byte 0: not a pen state log")
 	case crc32.Checksum(b[:20], durable.Castagnoli) != binary.LittleEndian.Uint32(b[20:]):
 		return errors.New("byte 0: checksum of the header does not match")
 	}

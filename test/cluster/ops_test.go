@@ -177,7 +177,7 @@ func TestBackup(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(a.Dir, "data", "settings.backup")); err != nil {
 		t.Error(err)
 	}
-	s.refused(t, a, "error: ../x: give the whole path", "cluster", "backup", "../x")
+	s.refused(t, a, "error: ../x: give an absolute path", "cluster", "backup", "../x")
 	s.refused(t, b, "no such file", "cluster", "restore", filepath.Join(b.Dir, "nothing"))
 	// What was known is lost, and other clients have other servers.
 	s.ask(t, b, "tracking", "1")
@@ -224,7 +224,7 @@ func (s *suite) alone(t testing.TB, file string) {
 		t.Fatal(p.Log())
 	}
 	got, err := ask("cluster", "restore", file)
-	if want := "is of cluster shop, and this is a node that stood alone: if that is meant, add the word force"; !strings.Contains(got+errText(err), want) {
+	if want := "is a backup of cluster shop, and this is a node that stood alone: add `force` to restore it anyway"; !strings.Contains(got+errText(err), want) {
 		t.Errorf("without force: got %q, %v, want %q", got, err, want)
 	}
 	got, err = ask("cluster", "backup", "mine")
@@ -247,7 +247,7 @@ func (s *suite) file(t testing.TB, text string, nodes ...*lab.Node) {
 	}
 }
 
-// A node whose file is older than another's takes back what that one has said, and says so.
+// A node whose file is older than another's undoes that one's changes, and says so.
 func TestReloadOfAnOldFileWarns(t *testing.T) {
 	s := begin(t)
 	s.level(t, rig.NewestLevel)
@@ -261,7 +261,7 @@ func TestReloadOfAnOldFileWarns(t *testing.T) {
 	if !strings.Contains(got, "+ timeout 7") || strings.Contains(got, "warning") {
 		t.Errorf("the new file: %s", got)
 	}
-	want := "(?m)^\\+ timeout \\d+$(.|\n)*^warning: this takes back what another node has said \\(.* control .* at " + a.Addr.String() + "\\), .*server 4 .*timeout 7; .*copy it here and reload$"
+	want := "(?m)^\\+ timeout \\d+$(.|\n)*^warning: this reload undid changes made on another node \\(.* control .* at " + a.Addr.String() + "\\), .*server 4 .*timeout 7; .*copy it here and reload$"
 	matches(t, "the old file", s.ask(t, b, "reload"), want)
 	if got := s.ask(t, b, "reload"); got != "" {
 		t.Errorf("once more: %s", got)

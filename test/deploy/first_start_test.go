@@ -51,7 +51,7 @@ func TestFirstStart(t *testing.T) {
 	// Somebody has copied the key by hand, and asks what is wrong.
 	b := s.nodes[1]
 	b.inside("chown root:root /etc/pen/cluster.key")
-	advice := regexp.MustCompile(`can not read /etc/pen/cluster.key: (.*)`).FindStringSubmatch(b.inside("pen --check -F /etc/pen/pen.conf"))
+	advice := regexp.MustCompile(`cannot read /etc/pen/cluster.key: (.*)`).FindStringSubmatch(b.inside("pen --check -F /etc/pen/pen.conf"))
 	if advice == nil {
 		t.Fatal("--check by root does not say that the service can not read the key")
 	}

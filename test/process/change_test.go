@@ -169,7 +169,7 @@ func TestRevertAlone(t *testing.T) {
 	}
 	rig.WriteFile(t, d.dir, "conf", "blacklist x\n")
 	contains(t, "a file with a mistake", d.ask("revert"), "error: revert: "+conf+":1:11: ")
-	contains(t, "too much", d.ask("revert pen2 now"), "error: ")
+	contains(t, "unexpected argument", d.ask("revert pen2 now"), "error: ")
 }
 
 // What counts only when pen starts is told, and does not come into force by a reload.
@@ -181,7 +181,7 @@ func TestReloadReportsWhatNeedsARestart(t *testing.T) {
 	d.start("-F", conf, "{listen}", "{a}")
 	rig.WriteFile(t, d.dir, "conf", "blacklist 17\npid_file /run/x.pid\nallow_exit\n")
 	if got, want := d.ask("reload"), "pid_file, allow_exit: as before until pen is started again\n"+
-		"pid_file: whoever has started pen goes by it\nallow_exit: only who starts pen decides what may end it, and whom it tells\n"; got != want {
+		"pid_file: the service manager relies on it\nallow_exit: for security, it can only be set at the start\n"; got != want {
 		t.Errorf("reload says %q, want %q", got, want)
 	}
 	d.ask("write " + d.dir + "/saved")
@@ -190,7 +190,7 @@ func TestReloadReportsWhatNeedsARestart(t *testing.T) {
 	d.ask("write " + d.dir + "/saved")
 	holds(t, filepath.Join(d.dir, "saved"), "metrics 9200\n")
 	rig.WriteFile(t, d.dir, "conf", "control "+d.dir+"/other\n")
-	contains(t, "reload", d.ask("reload"), "control: the command line of pen has it")
+	contains(t, "reload", d.ask("reload"), "control: it is also on pen's command line")
 }
 
 // The ports for the operator and for Prometheus are where the file says when it is read again. Who
@@ -276,13 +276,13 @@ func TestChangesThatCanNotBe(t *testing.T) {
 	rig.WriteFile(t, d.dir, "conf", "blacklist 18\nserver 0 "+own+"\n")
 	contains(t, "reply", d.ask("reload"), "error: "+conf+":2:1: ", "own listener")
 	more := rig.WriteFile(t, d.dir, "more", "\naccess_log x\nlog x\nserver 0 "+own+"\n")
-	contains(t, "reply", d.ask("include "+more), "error: "+more+":4:1: ", "own listener", more+":2:1: access_log and log can not share ")
+	contains(t, "reply", d.ask("include "+more), "error: "+more+":4:1: ", "own listener", more+":2:1: access_log and log cannot share ")
 	if got := d.ask("blacklist"); got != "17\n" {
 		t.Errorf("blacklist %q, want 17", got)
 	}
 	d.ask("service b")
 	_, port, _ := strings.Cut(listen, ":")
-	contains(t, "reply", d.ask("service b listen :::"+port), "error: ", "listens already")
+	contains(t, "reply", d.ask("service b listen :::"+port), "error: ", "is already used by service")
 	if got := d.fetch(2); got != "a" {
 		t.Errorf("got %q", got)
 	}
@@ -355,7 +355,7 @@ func TestAFileThatIsEmptiedChangesNothing(t *testing.T) {
 	services := d.ask("services")
 	for _, c := range []struct{ file, text, want string }{
 		{"conf", "", "no listener"},
-		{"conf", "# " + strings.ReplaceAll(good, "\n", "\r"), "a carriage return (CR) alone ends no line"},
+		{"conf", "# " + strings.ReplaceAll(good, "\n", "\r"), "a carriage return (CR) without a line feed"},
 		{"conf", "# nothing\n", "no listener"},
 		{"more", "", "no listener"},
 	} {

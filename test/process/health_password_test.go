@@ -48,7 +48,7 @@ func TestPasswordOfHealthChecks(t *testing.T) {
 	d.logs("health check has no password")
 	contains(t, "write", d.ask("write "+filepath.Join(data, "saved")), "would go to 127.0.0.2")
 	rig.WriteFile(t, d.dir, "conf", text+"server 1 address 127.0.0.2 port "+port+"\n")
-	contains(t, "reload", d.ask("reload"), "stays as it was")
+	contains(t, "reload", d.ask("reload"), "the previous version stays in use")
 	shows(1, "state up")
 	shows(0, "state up")
 

@@ -133,7 +133,7 @@ func TestReopenReadsNoSettings(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(d.dir, "requests"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	contains(t, "reopen", d.ask("reopen"), "error: log: open "+d.dir+"/requests: ", "the log before stays")
+	contains(t, "reopen", d.ask("reopen"), "error: log: open "+d.dir+"/requests: ", "the previous log stays in use")
 }
 
 func TestLogsThatCanNotBeOpened(t *testing.T) {
@@ -141,7 +141,7 @@ func TestLogsThatCanNotBeOpened(t *testing.T) {
 	d := place(t)
 	d.backend(0)
 	contains(t, "start", d.fails(1, "--access-log", "stderr", "{listen}", "{a}"), "access_log stderr", "background")
-	contains(t, "start", d.fails(1, "-f", "-l", "{dir}/x", "--access-log", "{dir}/x", "{listen}", "{a}"), "can not share")
+	contains(t, "start", d.fails(1, "-f", "-l", "{dir}/x", "--access-log", "{dir}/x", "{listen}", "{a}"), "cannot share")
 	d.start("-f", "-C", "{control}", "-l", "{dir}/log", "{listen}", "{a}")
 	contains(t, "reply", d.ask("log "+d.dir+"/not/there"), "error: log: open", "no such file")
 	contains(t, "reply", d.ask("access_log "+d.dir), "error: access_log: open", "directory")

@@ -39,12 +39,12 @@ func TestSitesBehindOneAddress(t *testing.T) {
 	d.wantReply("service front route", "route localhost shop\nroute localhost/cart closed\n")
 	visit("back soon\n2 503")
 	for command, want := range map[string]string{
-		"no service shop":                      "there has to be a service shop",
+		"no service shop":                      "unknown service shop",
 		"service front no route other":         "there is no route other",
 		"service front route localhost:1 shop": "can never match",
-		"error_page 503 " + cert:               "the control port can not name",
-		"acme_dir " + d.dir:                    "the control port can not name",
-		"include " + rig.WriteFile(t, d.dir, "more", "error_page 503 cert.pem\n"): "only in this node's own file",
+		"error_page 503 " + cert:               "can only be set in the configuration file",
+		"acme_dir " + d.dir:                    "can only be set in the configuration file",
+		"include " + rig.WriteFile(t, d.dir, "more", "error_page 503 cert.pem\n"): "can only be set in this node's own file",
 	} {
 		contains(t, command, d.ask(command), "error: ", want)
 	}

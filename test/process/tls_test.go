@@ -90,19 +90,19 @@ func TestReloadWithCertificatesOutOfReach(t *testing.T) {
 				rig.WriteFile(t, filepath.Dir(again), "conf", text)
 			}
 			change("blacklist 2\n")
-			if got := d.ask("reload"); strings.HasPrefix(got, "error: ") || jailed && !strings.Contains(got, "stays as it was") {
+			if got := d.ask("reload"); strings.HasPrefix(got, "error: ") || jailed && !strings.Contains(got, "the previous version stays in use") {
 				t.Errorf("reload: %q", got)
 			}
 			rig.WriteFile(t, d.dir, "cert.pem", rig.Certificate(t))
 			change("blacklist 3\n")
-			contains(t, "reload after a renewal", d.ask("reload"), cert, "stays as it was")
+			contains(t, "reload after a renewal", d.ask("reload"), cert, "the previous version stays in use")
 			if got := d.ask("blacklist"); got != "3\n" {
 				t.Errorf("blacklist %q, want 3", got)
 			}
 			contains(t, "client", sclient(t, d.block.Listen()), "New, TLSv1")
 			// What else there is to say of TLS can be changed, by file and control port.
 			change("blacklist 4\nssl_option no_tlsv1.3\n")
-			contains(t, "reload with another version", d.ask("reload"), cert, "stays as it was")
+			contains(t, "reload with another version", d.ask("reload"), cert, "the previous version stays in use")
 			contains(t, "client", sclient(t, d.block.Listen()), "New, TLSv1.2")
 			if got := d.ask("no ssl_option"); got != "" {
 				t.Errorf("no ssl_option: %q", got)

@@ -70,7 +70,7 @@ func TestEachCommandNeedsItsLevel(t *testing.T) {
 		}
 	}
 	contains(t, "events", d.penctlWith(tokenOf(control.Read), "events"), "oncall", "admin")
-	contains(t, "a mistyped token", d.penctlWith("x", "servers"), "nobody has this token")
+	contains(t, "a mistyped token", d.penctlWith("x", "servers"), "unknown token")
 	contains(t, "counters", d.askAs(control.Read, "counters"), "control_bad_tokens 1\n", "control_forbidden 37\n") // with the pid that the start asks for
 	if got := d.penctlWith("", "top"); got != d.ask("facts") {
 		t.Errorf("top without a token says %q", got)
@@ -99,12 +99,12 @@ func TestReloadChangesWhoMayDoWhat(t *testing.T) {
 	contains(t, "tokens alone shut nobody out", d.ask("timeout 7"), "7\n")
 	rig.WriteFile(t, d.dir, "conf", "control_anonymous read\n")
 	rig.WriteFile(t, d.dir, "tokens", "admin all")
-	contains(t, "reload", d.ask("reload"), "the tokens of before stay")
+	contains(t, "reload", d.ask("reload"), "the previous tokens stay in use")
 	contains(t, "without a token", d.ask("timeout 8"), "needs a token")
 	d.askAs(control.All, "write")
 	rig.WriteFile(t, d.dir, "tokens", "")
 	d.askAs(control.All, "reload")
-	contains(t, "a removed token", d.askAs(control.All, "pid"), "nobody has this token")
+	contains(t, "a removed token", d.askAs(control.All, "pid"), "unknown token")
 	contains(t, "after write", d.ask("control_anonymous"), "read\n")
 }
 

@@ -319,7 +319,7 @@ func TestReloadMovesWeb(t *testing.T) {
 		t.Error("the second token does not count, or the first still does")
 	}
 	write(at(1), "short")
-	contains(t, "reload", d.ask("reload"), "less than 20 characters", "the tokens of before stay")
+	contains(t, "reload", d.ask("reload"), "less than 20 characters", "the previous tokens stay in use")
 	if !may(at(1), second) {
 		t.Error("a mistake in the file has changed something")
 	}

@@ -82,7 +82,7 @@ func foreground(b *box) {
 func refusals(b *box) {
 	b.refuses("pen.cfg: error", "-i", "pen-nothing")
 	b.refuses("unknown option --xyz", "-i", "pen-nothing", "--xyz")
-	b.refuses("takes no other word", "-u", "nobody", "127.0.0.1:18080")
+	b.refuses("takes no other arguments", "-u", "nobody", "127.0.0.1:18080")
 	b.refuses("remove the service pen-nothing", "-u", "pen-nothing")
 	if out, err := b.windows("sc", "query", "pen-nothing"); err == nil && strings.Contains(out, "STATE") {
 		b.t.Errorf("there is a service: %s", out)

@@ -23,7 +23,7 @@ func New() ID {
 func Parse(s string) (ID, error) {
 	var id ID
 	if len(s) != hex.EncodedLen(len(id)) {
-		return ID{}, fmt.Errorf("%d characters are no id", len(s))
+		return ID{}, fmt.Errorf("invalid node id of %d characters", len(s))
 	}
 	if _, err := hex.Decode(id[:], []byte(s)); err != nil {
 		return ID{}, errors.New("not an id")

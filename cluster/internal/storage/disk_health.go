@@ -244,7 +244,7 @@ func remedy(err error) string {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return "make room on the file system of data_dir"
 	case errors.Is(err, syscall.EROFS):
-		return "look for why the file system of data_dir became read-only (dmesg), repair it and mount it writable"
+		return "find out why the file system of data_dir became read-only (dmesg), repair it and mount it writable"
 	}
 	return "look at the disk of data_dir (dmesg); when it is replaced, start this node with an empty data_dir: it joins as a new one"
 }
@@ -304,5 +304,5 @@ func (h *Health) checkSpace() error {
 	if !ok || free >= segmentBytes {
 		return nil
 	}
-	return fmt.Errorf("disk full: %s: %.1f MiB free, and the log grows by %d MiB", h.dir, float64(free)/(1<<20), segmentBytes>>20)
+	return fmt.Errorf("disk full: %s: %.1f MiB free, %d MiB needed", h.dir, float64(free)/(1<<20), segmentBytes>>20)
 }

@@ -40,7 +40,7 @@ func checkLog(dir string, s types.PersistentState, unfinished func(path string, 
 	for i, info := range s.Segments {
 		last := i == len(s.Segments)-1
 		if !last && (info.SealTime.IsZero() || s.Segments[i+1].BaseIndex != info.MaxIndex+1) {
-			return fmt.Errorf("%s: it does not go on where %s ends: %w", segmentName(s.Segments[i+1]), segmentName(info), errLogDamaged)
+			return fmt.Errorf("%s: it does not continue where %s ends: %w", segmentName(s.Segments[i+1]), segmentName(info), errLogDamaged)
 		}
 		path := filepath.Join(dir, segmentName(info))
 		b, err := os.ReadFile(path)

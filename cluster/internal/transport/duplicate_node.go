@@ -119,5 +119,5 @@ func (m *Mux) unregister(s *muxConn) {
 
 // duplicateNodeText describes a duplicate node id and how to fix it.
 func duplicateNodeText(node ident.ID, lives, claims netip.AddrPort) string {
-	return fmt.Sprintf("%s lives at %s and claims to at %s, too: stop the copy, and remove its data_dir/cluster", node, lives, claims)
+	return fmt.Sprintf("%s runs at %s and also claims to be at %s: stop the copy, and remove its data_dir/cluster", node, lives, claims)
 }

@@ -136,7 +136,7 @@ func (g *Gossip) checkNode(n *memberlist.Node) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if _, known := g.members[m.ID]; !known && len(g.members) >= membersMax {
-		return fmt.Errorf("%d members are enough", membersMax)
+		return fmt.Errorf("at most %d members are allowed", membersMax)
 	}
 	return nil
 }

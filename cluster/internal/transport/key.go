@@ -87,7 +87,7 @@ func readKeyFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	if mode := info.Mode().Perm(); mode&0o027 != 0 && runtime.GOOS != "windows" { // mode bits mean nothing on Windows
-		return nil, fmt.Errorf("%s: mode %04o lets others at it: %s", path, mode, keyPermissionHint(path))
+		return nil, fmt.Errorf("%s: mode %04o gives other users access: %s", path, mode, keyPermissionHint(path))
 	}
 	return io.ReadAll(io.LimitReader(f, keyFileMax+1))
 }
@@ -139,7 +139,7 @@ func ParseKey(b []byte) (Key, error) {
 	case len(text) == 0:
 		return Key{}, errors.New("no key in it")
 	case bytes.IndexByte(text, 0) >= 0:
-		return Key{}, errors.New("zero bytes are no key; if an editor saved it as UTF-16, save it as UTF-8")
+		return Key{}, errors.New("the key contains NUL bytes; if an editor saved it as UTF-16, save it as UTF-8")
 	case len(b) > keyFileMax:
 		return Key{}, errors.New("too long for a key")
 	case len(text) == hex.EncodedLen(len(Key{})):
@@ -147,13 +147,13 @@ func ParseKey(b []byte) (Key, error) {
 	case len(text) == base64.StdEncoding.EncodedLen(len(Key{})):
 		raw, err = base64.StdEncoding.Strict().DecodeString(string(text))
 	default:
-		return Key{}, fmt.Errorf("%d characters are no key: 64 hexadecimal digits or 44 of base64 are", len(text))
+		return Key{}, fmt.Errorf("the key has %d characters, expected 64 hexadecimal digits or 44 in base64", len(text))
 	}
 	if err != nil || len(raw) != len(Key{}) {
 		return Key{}, errors.New("not a key: neither hexadecimal digits nor base64")
 	}
 	if bytes.Count(raw, raw[:1]) == len(raw) {
-		return Key{}, errors.New("a key of equal bytes protects nothing")
+		return Key{}, errors.New("insecure key: all its bytes are equal")
 	}
 	return Key(raw), nil
 }

@@ -96,7 +96,7 @@ func NewMux(cfg MuxConfig) (*Mux, error) {
 		m.network = osNetwork{}
 	}
 	if !m.localAddr.IsValid() || m.localAddr.IsUnspecified() || m.localAddr.Zone() != "" {
-		return nil, fmt.Errorf("cluster port: %s is no address that others can reach", cfg.Listen)
+		return nil, fmt.Errorf("cluster port: %s is not an address that others can reach", cfg.Listen)
 	}
 	m.hello.Min, m.hello.Max, m.hello.Purpose = ProtocolMin, ProtocolMax, purposeProbe
 	if err := m.hello.Check(); err != nil {

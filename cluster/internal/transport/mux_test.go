@@ -282,8 +282,8 @@ func TestCopiedNodeIsRefused(t *testing.T) {
 	if !r.ByPeer || !strings.Contains(r.Detail, b.Addr().String()) || !strings.Contains(r.Detail, c.Addr().String()) {
 		t.Errorf("got %+v", r)
 	}
-	a.listed(DuplicateNode, c.Addr().Addr(), "lives at")
-	c.listed(DuplicateNode, a.Addr().Addr(), "lives at")
+	a.listed(DuplicateNode, c.Addr().Addr(), "also claims to be at")
+	c.listed(DuplicateNode, a.Addr().Addr(), "also claims to be at")
 	a.refusedFor(c, DuplicateNode) // whoever calls
 	c.refusedFor(b, DuplicateNode) // the one that was copied knows by itself
 	if !strings.Contains(a.log.String(), "level=ERROR") || !strings.Contains(c.log.String(), "level=ERROR") {

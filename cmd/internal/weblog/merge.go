@@ -208,7 +208,7 @@ func readError(name string, line int, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, bufio.ErrTooLong):
-		return fmt.Errorf("%s, line %d: longer than %d bytes: this is no log", name, line+1, maxLine)
+		return fmt.Errorf("%s, line %d: longer than %d bytes: not a log file", name, line+1, maxLine)
 	}
 	return fmt.Errorf("%s, line %d: %w", name, line+1, err)
 }

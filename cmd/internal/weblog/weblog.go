@@ -45,11 +45,11 @@ func NewRecent(most int) *Recent { return &Recent{all: make([]loggedRequest, 0, 
 func (r *Recent) Add(line []byte) error {
 	f := bytes.SplitN(bytes.TrimRight(line, "\r\n"), []byte{' '}, 4)
 	if len(f) != 4 || string(f[0]) != "+" {
-		return fmt.Errorf("no line of pen: %q", line)
+		return fmt.Errorf("not a pen log line: %q", line)
 	}
 	server, err := netip.ParseAddr(string(f[2]))
 	if err != nil {
-		return fmt.Errorf("no line of pen: %w", err)
+		return fmt.Errorf("not a pen log line: %w", err)
 	}
 	t := loggedRequest{string(f[1]), server.Unmap(), key(f[3])}
 	if len(r.all) < cap(r.all) {

@@ -69,29 +69,29 @@ func readBackup(b []byte) (h backupHead, v *state.View, err error) {
 	switch {
 	case !ok && bytes.HasPrefix(b, []byte(backupName)):
 		if line, _, _ := bytes.Cut(b[:min(len(b), headMax)], []byte("\n")); bytes.HasSuffix(line, []byte("\r")) {
-			return h, nil, errors.New("its line ends were changed on the way here, as when text is copied: take another copy, as it is")
+			return h, nil, errors.New("its line endings were converted: copy it again in binary mode")
 		}
 		return h, nil, errors.New("its format is newer than this program: restore it with a newer one")
 	case !ok:
-		return h, nil, errors.New("it is no backup of pen")
+		return h, nil, errors.New("it is not a pen backup")
 	}
 	end := len(b) - sha256.Size
 	if end < len(backupMagic) || sha256.Sum256(b[:end]) != [sha256.Size]byte(b[end:]) {
-		return h, nil, errors.New("it is damaged: what is in it is not what was written; take another copy")
+		return h, nil, errors.New("it is damaged: the checksum does not match; take another copy")
 	}
 	head, rest, _ := bytes.Cut(rest[:end-len(backupMagic)], []byte("\n"))
 	if len(head) > headMax {
-		return h, nil, errors.New("it is damaged: its head is too long")
+		return h, nil, errors.New("it is damaged: its header is too long")
 	}
 	if err := json.Unmarshal(head, &h); err != nil {
-		return h, nil, fmt.Errorf("its head can not be read: %w", err)
+		return h, nil, fmt.Errorf("its header cannot be read: %w", err)
 	}
 	if h.Level > state.NewestLevel {
-		return h, nil, fmt.Errorf("it is of state level %d, written by version %s; this program knows up to %d: restore it with a newer one", h.Level, h.Version, state.NewestLevel)
+		return h, nil, fmt.Errorf("it has state level %d, written by version %s; this program knows up to %d: restore it with a newer one", h.Level, h.Version, state.NewestLevel)
 	}
 	m := state.New()
 	if err := m.Restore(bytes.NewReader(rest)); err != nil {
-		return h, nil, fmt.Errorf("it can not be read: %w", err)
+		return h, nil, fmt.Errorf("it cannot be read: %w", err)
 	}
 	return h, m.View(), nil
 }
@@ -108,9 +108,9 @@ func (h *Handler) backupPath(r request) (string, error) {
 	case name == backupStream, filepath.IsAbs(name):
 		return name, nil
 	case dir == "":
-		return "", fmt.Errorf("%s: without a data_dir the whole path is needed", name)
+		return "", fmt.Errorf("%s: without a data_dir an absolute path is needed", name)
 	case !filepath.IsLocal(name):
-		return "", fmt.Errorf("%s: give the whole path, or a name inside of the data_dir %s", name, dir)
+		return "", fmt.Errorf("%s: give an absolute path, or a name inside the data_dir %s", name, dir)
 	}
 	return filepath.Join(dir, name), nil
 }
@@ -128,7 +128,7 @@ func (h *Handler) backup(_ context.Context, r request) error {
 	write := v.WriteSettings
 	if head.Clients {
 		if h.kind.members().Provisional {
-			return replyError(r.w, errors.New("backup: this node has settings that the other one has not confirmed, and known clients are saved only with confirmed ones: leave out the word clients, or wait for the quorum"))
+			return replyError(r.w, errors.New("backup: this node has settings that the other one has not confirmed, and known clients are saved only with confirmed ones: omit `clients`, or wait for the quorum"))
 		}
 		snap := h.State.Snapshot()
 		defer snap.Release()
@@ -184,7 +184,7 @@ func checkReplaceable(path string) error {
 		return err
 	}
 	if string(head) != backupName {
-		return fmt.Errorf("%s is there and is no backup, so it stays: give another name, or remove it", path)
+		return fmt.Errorf("%s exists and is not a backup, so it is not overwritten: give another name, or remove it", path)
 	}
 	return nil
 }

@@ -75,16 +75,16 @@ func TestBackupThatIsRefused(t *testing.T) {
 		b    []byte
 		want string
 	}{
-		"empty":               {nil, "it is no backup of pen"},
-		"something else":      {[]byte("listen 80\n"), "it is no backup of pen"},
+		"empty":               {nil, "it is not a pen backup"},
+		"something else":      {[]byte("listen 80\n"), "it is not a pen backup"},
 		"a later format":      {sealed("pen backup 2\n", backupHead{}, nil), "its format is newer than this program: restore it with a newer one"},
-		"other line ends":     {bytes.ReplaceAll(good, []byte("\n"), []byte("\r\n")), "its line ends were changed on the way here, as when text is copied: take another copy, as it is"},
+		"other line ends":     {bytes.ReplaceAll(good, []byte("\n"), []byte("\r\n")), "its line endings were converted: copy it again in binary mode"},
 		"one bit":             {flipped, "it is damaged"},
 		"cut":                 {good[:len(good)-1], "it is damaged"},
 		"longer":              {append(bytes.Clone(good), 0), "it is damaged"},
-		"a later level":       {sealed(backupMagic, backupHead{Level: state.NewestLevel + 1, Version: "9.1"}, nil), fmt.Sprintf("it is of state level %d, written by version 9.1; this program knows up to %d: restore it with a newer one", state.NewestLevel+1, state.NewestLevel)},
-		"no snapshot":         {sealed(backupMagic, backupHead{Level: 1}, nil), "it can not be read"},
-		"a head that is none": {sealed(backupMagic, "x", nil), "its head can not be read"},
+		"a later level":       {sealed(backupMagic, backupHead{Level: state.NewestLevel + 1, Version: "9.1"}, nil), fmt.Sprintf("it has state level %d, written by version 9.1; this program knows up to %d: restore it with a newer one", state.NewestLevel+1, state.NewestLevel)},
+		"no snapshot":         {sealed(backupMagic, backupHead{Level: 1}, nil), "it cannot be read"},
+		"a head that is none": {sealed(backupMagic, "x", nil), "its header cannot be read"},
 	} {
 		if _, _, err := readBackup(c.b); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
@@ -127,7 +127,7 @@ func TestBackupReplacesOnlyABackup(t *testing.T) {
 			}
 			continue
 		}
-		if want := path + " is there and is no backup, so it stays: give another name, or remove it"; !strings.Contains(said.String(), want) || string(b) != c.text {
+		if want := path + " exists and is not a backup, so it is not overwritten: give another name, or remove it"; !strings.Contains(said.String(), want) || string(b) != c.text {
 			t.Errorf("%s: said %q, want %q; the file has %d bytes", name, said.String(), want, len(b))
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-var errNotClustered = errors.New("this node stands alone: the words cluster, cluster_key and peers make it one of several")
+var errNotClustered = errors.New("this node stands alone: set cluster, cluster_key and peers to join a cluster")
 
 // finishClusterCommand finishes a cluster command: it replies with err, or logs the success.
 func (h *Handler) finishClusterCommand(r request, err error) error {

@@ -101,7 +101,7 @@ func (h *Handler) connectionsOf(r request, asked config.Connections) (services [
 	case len(services) == 0:
 		return nil, 0, fmt.Errorf("there is no server %s in any service; `servers` lists them", asked.Which)
 	case len(services) > 1:
-		return nil, 0, fmt.Errorf("%d services have a server %s: say which, as in: service %s %s", len(services), asked.Which, services[0].Name, r.Text)
+		return nil, 0, fmt.Errorf("%d services have a server %s: name one, as in: service %s %s", len(services), asked.Which, services[0].Name, r.Text)
 	}
 	return services, at(services[0]), nil
 }

@@ -52,7 +52,7 @@ func (h *Handler) fileOf(ctx context.Context, node string) (*state.View, error) 
 	}
 	file := state.New()
 	if r := file.ApplyBytes(b); r.Err != nil {
-		return nil, fmt.Errorf("the settings of the file can not be understood: %w", r.Err)
+		return nil, fmt.Errorf("the settings of the file cannot be understood: %w", r.Err)
 	}
 	return file.View(), nil
 }

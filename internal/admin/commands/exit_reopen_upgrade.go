@@ -21,7 +21,7 @@ func (h *Handler) exit(_ context.Context, r request) error {
 // which may be half edited.
 func (h *Handler) reopen(ctx context.Context, r request) error {
 	if err := h.ReopenLogs(ctx); err != nil {
-		return replyError(r.w, fmt.Errorf("%w; the log before stays", err))
+		return replyError(r.w, fmt.Errorf("%w; the previous log stays in use", err))
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func CheckNotDataDir(dir, path string) error {
 		return nil // there is no such directory
 	}
 	if whole == own || strings.HasPrefix(whole, own+string(filepath.Separator)) {
-		return fmt.Errorf("%s is in %s, where the cluster keeps what this node has promised the others: give another name", path, dir)
+		return fmt.Errorf("%s is in %s, which holds this node's Raft state: give another name", path, dir)
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func TestWordsLeaveTheClusterItsFiles(t *testing.T) {
 			}
 			_ = write(request{Statement: &config.Statement{Keyword: keyword, Args: args}, w: w})
 			w.Flush()
-			want := word + ": " + c.path + " is in " + filepath.Join(dir, "data2", "cluster") + ", where the cluster keeps what this node has promised the others: give another name"
+			want := word + ": " + c.path + " is in " + filepath.Join(dir, "data2", "cluster") + ", which holds this node's Raft state: give another name"
 			if got := strings.Contains(said.String(), want); got == c.ok {
 				t.Errorf("%s %s: said %q", word, name, said.String())
 			}

@@ -105,7 +105,7 @@ func (r *rehearsalClient) start(ctx context.Context, text string) error {
 		return err
 	}
 	if !r.allowed(to) {
-		return fmt.Errorf("%s is no virtual address of this node", to)
+		return fmt.Errorf("%s is not a virtual address of this node", to)
 	}
 	steady := make(chan struct{})
 	r.mu.Lock()

@@ -33,7 +33,7 @@ func planRehearsal(s *clusterStatus, wish string) (r rehearsal, err error) {
 		case m.Role == cluster.RoleWitness && m.Alive:
 			third = m
 		case m.Role == cluster.RoleWitness:
-			return r, fmt.Errorf("%s is not heard of, and should be before anything is tried", s.nameOf(m))
+			return r, fmt.Errorf("%s does not respond, and must be up for a rehearsal", s.nameOf(m))
 		case !m.Eligible:
 			return r, fmt.Errorf("%s could not take the address: %s", s.nameOf(m), cmp.Or(m.Why, "unknown"))
 		case m.Holding:
@@ -166,7 +166,7 @@ func (h *Handler) moveAndBack(ctx context.Context, r rehearsal, say func(string,
 		say("%s", there)
 	}
 	if err != nil && !h.holds(r.from) {
-		return fmt.Errorf("the address is not back at %s: %w; the word cluster tells where it is, and cluster transfer %s moves it", r.names[0], err, r.names[0])
+		return fmt.Errorf("the address is not back at %s: %w; penctl cluster shows where it is, and cluster transfer %s moves it", r.names[0], err, r.names[0])
 	}
 	return cmp.Or(err, there)
 }

@@ -32,7 +32,7 @@ func TestWhoRehearses(t *testing.T) {
 		{"alone", func(s *clusterStatus) { s.Members = s.Members[:1] }, "", "pen1 is the only node that can hold the address"},
 		{"one is drained", func(s *clusterStatus) { s.Members[2].Eligible, s.Members[2].Why = false, "drained" }, "", "pen3 could not take the address: drained"},
 		{"nobody holds", func(s *clusterStatus) { s.Members[0].Holding = false }, "", "nobody is known to hold the address"},
-		{"a witness is away", func(s *clusterStatus) { s.Members[2].Role, s.Members[2].Alive = "witness", false }, "", "pen3 is not heard of, and should be"},
+		{"a witness is away", func(s *clusterStatus) { s.Members[2].Role, s.Members[2].Alive = "witness", false }, "", "pen3 does not respond, and must be up"},
 	} {
 		s := three()
 		c.spoil(s)
@@ -70,7 +70,7 @@ func TestProberMeasures(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { r.run(ctx); close(ended) }()
-		if _, err := r.answer(ctx, askProbe+"10.0.0.10:81"); err == nil || !strings.Contains(err.Error(), "no virtual address of this node") {
+		if _, err := r.answer(ctx, askProbe+"10.0.0.10:81"); err == nil || !strings.Contains(err.Error(), "not a virtual address of this node") {
 			t.Errorf("elsewhere: %v", err)
 		}
 		if _, err := r.answer(ctx, askProbe+"10.0.0.10:80"); err != nil {

@@ -54,7 +54,7 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	if mine := h.Local().Cluster; head.Cluster != mine && !foreign {
-		return "", fmt.Errorf("%s is of %s, and this is %s: if that is meant, add the word force", path, head.origin(), backupHead{Cluster: mine}.origin())
+		return "", fmt.Errorf("%s is a backup of %s, and this is %s: add `force` to restore it anyway", path, head.origin(), backupHead{Cluster: mine}.origin())
 	}
 	have, skipsClients := h.State.View(), head.Clients && r.force
 	head.Clients = head.Clients && !skipsClients
@@ -67,7 +67,7 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 		if have.Level() < 2 {
 			raise, err := h.kind.raiseLevelOp(2)
 			if err != nil {
-				return "", fmt.Errorf("%s: known clients can not be restored yet: %w", path, err)
+				return "", fmt.Errorf("%s: known clients cannot be restored yet: %w", path, err)
 			}
 			ops = append(ops, raise)
 		}
@@ -122,9 +122,9 @@ func readFile(path string) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case !info.Mode().IsRegular():
-		return nil, fmt.Errorf("%s is no regular file", path)
+		return nil, fmt.Errorf("%s is not a regular file", path)
 	case info.Size() > backupMax:
-		return nil, fmt.Errorf("%s: %d bytes are more than %d", path, info.Size(), backupMax)
+		return nil, fmt.Errorf("%s: %d bytes exceed the limit of %d", path, info.Size(), backupMax)
 	}
 	return os.ReadFile(path)
 }

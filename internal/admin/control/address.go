@@ -94,7 +94,7 @@ func split(text string) (host, port string, err error) {
 		return "", "", errNoPort
 	case strings.Contains(host, ":"):
 		if _, err := netip.ParseAddr(host); err != nil {
-			return "", "", fmt.Errorf("%s is no IPv6 address", host)
+			return "", "", fmt.Errorf("%s is not an IPv6 address", host)
 		}
 	}
 	return host, port, nil

@@ -89,7 +89,7 @@ func (c Client) Copy(ctx context.Context, w io.Writer, words ...string) error {
 
 // errReplyIncomplete means that the server exited or closed the connection before the reply was
 // complete.
-var errReplyIncomplete = errors.New("no whole reply: the connection ended too early; the command may not have been carried out")
+var errReplyIncomplete = errors.New("incomplete reply: the connection ended too early; the command may not have been carried out")
 
 // confirm decides whether a reply without the end marker was complete, by asking for `pid`. It was
 // if the server still answers and sends no marker then either, like older versions and the

@@ -76,7 +76,7 @@ func (s *Server) handle(ctx context.Context, from Peer, line string, w io.Writer
 		if r := recover(); r != nil {
 			s.counters.panics.Add(1)
 			s.log.Error("control command panicked", "client", from, "command", line, "err", r, "stack", string(debug.Stack()))
-			fmt.Fprintf(w, "%sthe command failed inside pen; the log tells more\n", Refusal)
+			fmt.Fprintf(w, "%sinternal error; see pen's log\n", Refusal)
 		}
 	}()
 	s.handler(ctx, from, line, w)

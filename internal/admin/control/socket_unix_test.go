@@ -142,7 +142,7 @@ func TestOtherFilesAreNeverReplaced(t *testing.T) {
 		if s, err := listen(path); err == nil {
 			s.Close()
 			t.Errorf("%s: replaced", name)
-		} else if !strings.Contains(err.Error(), "no socket") {
+		} else if !strings.Contains(err.Error(), "not a socket") {
 			t.Errorf("%s: %v", name, err)
 		}
 		if _, err := os.Lstat(path); err != nil {

@@ -32,8 +32,8 @@ const (
 )
 
 var (
-	errUnknownToken = errors.New("nobody has this token: see control_tokens of this node")
-	errNoChallenge  = errors.New("the server does not know tokens")
+	errUnknownToken = errors.New("unknown token: see control_tokens of this node")
+	errNoChallenge  = errors.New("the server does not support tokens")
 )
 
 // Access holds the tokens and the level of peers without one.

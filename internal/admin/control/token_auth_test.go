@@ -56,7 +56,7 @@ func TestMistakesInTheFileOfTokens(t *testing.T) {
 	for text, want := range map[string]string{
 		"oncall operate":                               "line 1: expected NAME LEVEL TOKEN",
 		"#\noncall root " + someToken:                  "line 2: expected read, operate or all",
-		"# who\roncall operate " + someToken + "\r":    "line 1: a carriage return (CR) alone ends no line",
+		"# who\roncall operate " + someToken + "\r":    "line 1: a carriage return (CR) without a line feed",
 		`oncall operate "` + someToken + `"`:           "line 1: the token is in quotes",
 		"oncall operate “" + someToken + "”":           "line 1: the token is in quotes",
 		"oncall operate " + someToken + "\u200b":       "line 1: the token has an invisible character",

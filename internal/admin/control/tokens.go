@@ -125,7 +125,7 @@ func tokenWords(line string) ([]string, error) {
 	line, rest, _ := strings.Cut(strings.TrimSpace(line), "\r")
 	for hidden := range strings.SplitSeq(rest, "\r") {
 		if hidden = strings.TrimSpace(hidden); hidden != "" && hidden[0] != '#' {
-			return nil, errors.New("a carriage return (CR) alone ends no line, expected LF or CR LF")
+			return nil, errors.New("a carriage return (CR) without a line feed, expected LF or CR LF")
 		}
 	}
 	words := strings.Fields(line)

@@ -33,7 +33,7 @@ func (l *announcementListener) begin(on []vip.Address) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.counter != nil {
-		return errors.New("somebody else is trying announcements: try again in some seconds")
+		return errors.New("another announcement test is running: try again in a few seconds")
 	}
 	c, err := vip.CountAnnouncements(on)
 	if err != nil {

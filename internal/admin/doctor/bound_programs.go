@@ -51,7 +51,7 @@ func needsNonlocalBind(m *machine) (all []facts.Problem, err error) {
 		}
 		f := facts.Problem{
 			Advice: true,
-			Why:    "a program that binds the virtual address can not start on a standby, unless it uses IP_FREEBIND or waits for the address",
+			Why:    "a program that binds the virtual address cannot start on a standby, unless it uses IP_FREEBIND or waits for the address",
 			Fix:    fmt.Sprintf("on all nodes: sysctl -w net.%s.ip_nonlocal_bind=1, and in /etc/sysctl.d", family),
 		}
 		if i := slices.IndexFunc(sockets, func(s netip.AddrPort) bool { return s.Addr() == a && !m.isOwnPort(s.Port()) }); i >= 0 {

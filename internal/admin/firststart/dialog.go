@@ -89,7 +89,7 @@ func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {
 	if len(d.typed.Servers) == 0 && !d.typed.Sets("server") {
 		servers, err := d.ask(ctx, "Servers, HOST or HOST:PORT each", "", func(text string) (string, error) {
 			if text == "" {
-				return "", errors.New("pen passes clients on to them: name one at least")
+				return "", errors.New("pen forwards clients to them: enter at least one")
 			}
 			return text, checkServers(fields(text))
 		})
@@ -145,7 +145,7 @@ func (d *dialog) askAddress(ctx context.Context, peers []config.Peer) (string, e
 			text = netip.PrefixFrom(a, d.networks[i].prefix.Bits()).String()
 		}
 		if text == "" {
-			return "", errors.New("the node that works answers for it; say none if no address shall move")
+			return "", errors.New("the active node holds this address; enter none for no virtual address")
 		}
 		return text, check("--vip=" + text)
 	})

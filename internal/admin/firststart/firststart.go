@@ -56,7 +56,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	if _, err := os.Lstat(file); err == nil {
-		return fmt.Errorf("%s is there already, and is not changed: look at it with pen --check -F %[1]s, or name another file with -F", file)
+		return fmt.Errorf("%s already exists and was not changed: check it with pen --check -F %[1]s, or name another file with -F", file)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -99,7 +99,7 @@ func Run(ctx context.Context, cfg Config) error {
 		if !d.canRetry() {
 			return errNothing
 		}
-		fmt.Fprint(cfg.Out, "\nNothing was written. Once more; Enter keeps an answer.\n\n")
+		fmt.Fprint(cfg.Out, "\nNothing was written. Try again; Enter keeps an answer.\n\n")
 	}
 }
 
@@ -115,7 +115,7 @@ func render(line *config.CommandLine, file string) (string, error) {
 		}
 	}
 	var text bytes.Buffer
-	fmt.Fprintf(&text, "# The words are in the manual page pen.conf(5). Look at changes with\n# pen --check -F %s\n", file)
+	fmt.Fprintf(&text, "# The keywords are described in pen.conf(5). Check changes with\n# pen --check -F %s\n", file)
 	if line.Sets("cluster") {
 		fmt.Fprintln(&text, "# All nodes have the same file.")
 	}

@@ -114,8 +114,8 @@ func TestAnswersAreTheWordsThatLack(t *testing.T) {
 	}
 	d.wrote(cluster3)
 	for _, reason := range []string{
-		`"10.0.0.x" is a name`, "no address of this machine is in a network with 10.9.9.9", "say none if no address shall move",
-		"10.0.0.12 is the address of a node", "no interface has a subnet with 10.9.9.9", "name one at least", `invalid address "[10.0.1.1"`, `port "80x"`,
+		`"10.0.0.x" is a name`, "no address of this machine is in a network with 10.9.9.9", "enter none for no virtual address",
+		"10.0.0.12 is the address of a node", "no interface has a subnet with 10.9.9.9", "enter at least one", `invalid address "[10.0.1.1"`, `port "80x"`,
 		"free in 10.0.0.0/24 on eth0",
 		"tar -C " + filepath.Dir(d.file) + " -c pen.conf cluster.key | ssh root@10.0.0.13 ",
 	} {
@@ -225,7 +225,7 @@ func TestNothingThatIsThereChanges(t *testing.T) {
 		t.Error(info.Mode(), err)
 	}
 	text, _ := os.ReadFile(d.file)
-	if err := Run(t.Context(), d.cfg); err == nil || !strings.Contains(err.Error(), "is there already") {
+	if err := Run(t.Context(), d.cfg); err == nil || !strings.Contains(err.Error(), "already exists") {
 		t.Errorf("the second time: %v", err)
 	}
 	if again, _ := os.ReadFile(d.file); string(again) != string(text) {

@@ -40,7 +40,7 @@ func TestInstancesGetPortsAndAddressesOfTheirOwn(t *testing.T) {
 	}{
 		{"c", "10.0.0.11", "10.0.0.20/32", "vip 10.0.0.20 is in " + both[1].file},
 		{"c", taken.String(), "10.0.0.30/24", "peer " + taken.String() + " is in " + both[0].file},
-		{"../c", "10.0.0.11", "10.0.0.30/24", `"../c" is no instance name`},
+		{"../c", "10.0.0.11", "10.0.0.30/24", `"../c" is not a valid instance name`},
 	} {
 		if err := initialize(c.name, c.peers, c.vip); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want %q", err, c.want)

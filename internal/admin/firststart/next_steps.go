@@ -31,7 +31,7 @@ func (d *dialog) printNextSteps(f *files, peers []config.Peer) {
 			continue
 		}
 		if others++; others == 1 {
-			fmt.Fprint(d.out, "\nThe other nodes need the same two files. Install pen there, then type here (whoever\nhas the key can join, so let it travel by ssh only):\n\n")
+			fmt.Fprint(d.out, "\nThe other nodes need the same two files. Install pen there, then type here (whoever\nhas the key can join, so copy it only over ssh):\n\n")
 		}
 		fmt.Fprintf(d.out, "  tar -C %s -c %s | ssh root@%s %s\n", dir, program.CommandLine(names...), p.Addr.Addr(), there)
 	}
@@ -39,7 +39,7 @@ func (d *dialog) printNextSteps(f *files, peers []config.Peer) {
 	if f.key != "" {
 		what = "cluster"
 	}
-	fmt.Fprintf(d.out, "\nSee how it is:\n\n  penctl %s %s\n", control, what)
+	fmt.Fprintf(d.out, "\nCheck the status:\n\n  penctl %s %s\n", control, what)
 }
 
 // startCommand returns the command that starts pen, through systemd if possible, and the arguments

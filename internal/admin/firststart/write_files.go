@@ -119,7 +119,7 @@ func (f *files) fill(draft string) (names []string, err error) {
 				return nil, err
 			}
 		case err != nil:
-			return nil, fmt.Errorf("look at the key that is there: %w", err)
+			return nil, fmt.Errorf("check the existing key: %w", err)
 		}
 	}
 	name := filepath.Base(f.path)

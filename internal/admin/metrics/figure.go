@@ -56,7 +56,7 @@ func floatValue(value any) float64 {
 	case uint64:
 		return float64(v)
 	}
-	panic("metrics: a figure that is no number") // a mistake of ours
+	panic("metrics: a figure that is not a number") // a mistake of ours
 }
 
 // Bool is 1 for what is so.

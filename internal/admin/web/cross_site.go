@@ -37,10 +37,10 @@ func (s *Server) rejectCrossSite(next http.Handler) http.Handler {
 		switch {
 		case !s.settings.Load().isOwnHost(hostOf(r.Host)):
 			s.foreign.Add(1)
-			refuse(w, http.StatusMisdirectedRequest, "this node is not called so: use its address, its host name, or a name of its certificate")
+			refuse(w, http.StatusMisdirectedRequest, "unknown host name: use this node's address, its host name, or a name of its certificate")
 		case !sameOrigin(r):
 			s.foreign.Add(1)
-			refuse(w, http.StatusForbidden, "not for pages of other sites")
+			refuse(w, http.StatusForbidden, "cross-site requests are not allowed")
 		default:
 			next.ServeHTTP(w, r)
 		}

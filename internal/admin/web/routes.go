@@ -121,7 +121,7 @@ func (s *Server) action(do func(ctx context.Context, by string, a facts.Action) 
 			return
 		}
 		if _, err := body.Token(); !errors.Is(err, io.EOF) {
-			refuse(w, http.StatusBadRequest, "expected one action and nothing behind it")
+			refuse(w, http.StatusBadRequest, "expected one action and nothing after it")
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), actionTime)

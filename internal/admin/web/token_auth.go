@@ -12,10 +12,10 @@ import (
 
 // Why an action is refused.
 var (
-	errNoTokens  = errors.New("this page only reads: no tokens are set, see control_tokens")
-	errExposed   = errors.New("a token is taken over TLS only, or on this machine: see web_certificate")
+	errNoTokens  = errors.New("this page is read-only: no tokens are set, see control_tokens")
+	errExposed   = errors.New("a token is accepted only over TLS, or on this machine: see web_certificate")
 	errNoToken   = errors.New("a token is needed")
-	errBadToken  = errors.New("nobody has this token")
+	errBadToken  = errors.New("unknown token")
 	errReadToken = errors.New("this token may only read")
 )
 

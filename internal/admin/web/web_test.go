@@ -270,12 +270,12 @@ func TestTokens(t *testing.T) {
 		{"who", "/api/v1/token", ``, []string{"Authorization", "Bearer " + operators}, 200, "oncall"},
 		{"read", "/api/v1/act", `{"do":"drain"}`, []string{"Authorization", "Bearer " + viewers, "Content-Type", json}, 403, "may only read"},
 		{"none", "/api/v1/act", `{"do":"drain"}`, []string{"Content-Type", json}, 401, "a token is needed"},
-		{"wrong", "/api/v1/act", `{"do":"drain"}`, []string{"Authorization", "Bearer " + operators + "0", "Content-Type", json}, 401, "nobody has this token"},
+		{"wrong", "/api/v1/act", `{"do":"drain"}`, []string{"Authorization", "Bearer " + operators + "0", "Content-Type", json}, 401, "unknown token"},
 		{"in a cookie", "/api/v1/act", `{"do":"drain"}`, []string{"Cookie", "token=" + operators, "Content-Type", json}, 401, "a token is needed"},
 		{"in the URL", "/api/v1/act?token=" + operators, `{"do":"drain"}`, []string{"Content-Type", json}, 401, "a token is needed"},
 		{"a form", "/api/v1/act", `{"do":"drain"}`, []string{"Authorization", "Bearer " + operators, "Content-Type", "text/plain"}, 415, "expected application/json"},
 		{"an unknown word", "/api/v1/act", `{"do":"drain","all":true}`, []string{"Authorization", "Bearer " + operators, "Content-Type", json}, 400, "unknown field"},
-		{"two", "/api/v1/act", `{"do":"drain"} {"do":"drain"}`, []string{"Authorization", "Bearer " + operators, "Content-Type", json}, 400, "nothing behind it"},
+		{"two", "/api/v1/act", `{"do":"drain"} {"do":"drain"}`, []string{"Authorization", "Bearer " + operators, "Content-Type", json}, 400, "nothing after it"},
 		{"too long", "/api/v1/act", `{"do":"` + strings.Repeat("x", bodySize) + `"}`, []string{"Authorization", "Bearer " + operators, "Content-Type", json}, 400, "too large"},
 	} {
 		status, text, _ := ask(t, s, "POST", tt.path, tt.body, tt.headers...)
@@ -290,7 +290,7 @@ func TestTokens(t *testing.T) {
 		t.Errorf("GET acts: %d", status)
 	}
 	without, _ := startWith(t, Settings{}, nil, nil)
-	if status, text, _ := ask(t, without, "POST", "/api/v1/act", `{}`, "Authorization", "Bearer "+operators); status != 403 || !strings.Contains(text, "only reads") {
+	if status, text, _ := ask(t, without, "POST", "/api/v1/act", `{}`, "Authorization", "Bearer "+operators); status != 403 || !strings.Contains(text, "read-only") {
 		t.Errorf("without tokens: %d %s", status, text)
 	}
 }

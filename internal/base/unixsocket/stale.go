@@ -19,7 +19,7 @@ func RemoveStale(path string) error {
 		return nil // bind will report any problem
 	}
 	if info.Mode().Type() != fs.ModeSocket {
-		return inUse("the file exists and is no socket")
+		return inUse("the file exists and is not a socket")
 	}
 	c, err := net.DialTimeout("unix", path, time.Second)
 	if err == nil {

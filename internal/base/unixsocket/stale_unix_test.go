@@ -28,8 +28,8 @@ func TestOnlyAStaleSocketIsRemoved(t *testing.T) {
 	}
 	for _, c := range []struct{ path, refusal string }{
 		{"missing", ""},
-		{"link", "is no socket"},
-		{"file", "is no socket"},
+		{"link", "is not a socket"},
+		{"file", "is not a socket"},
 		{"live", "another process listens"},
 		{"stale", ""},
 	} {

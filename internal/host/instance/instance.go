@@ -22,7 +22,7 @@ var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_-]{0,62}$`)
 // Parse returns an error if text can not name an instance.
 func Parse(text string) (Name, error) {
 	if !validName.MatchString(text) {
-		return "", fmt.Errorf("%q is no instance name: expected a letter or digit, then up to 62 letters, digits, '-' and '_'", text)
+		return "", fmt.Errorf("%q is not a valid instance name: expected a letter or digit, then up to 62 letters, digits, '-' and '_'", text)
 	}
 	return Name(text), nil
 }

@@ -61,7 +61,7 @@ func manage(what, name string, do func(*mgr.Mgr) error) error {
 		err = do(m)
 	}
 	if errors.Is(err, windows.ERROR_ACCESS_DENIED) {
-		err = fmt.Errorf("%w; this is for an administrator", err)
+		err = fmt.Errorf("%w; run this as an administrator", err)
 	}
 	if err != nil {
 		return fmt.Errorf("%s the service %s: %w", what, name, err)

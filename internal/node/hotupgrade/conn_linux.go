@@ -57,7 +57,7 @@ func FromFD(fd int) (*Conn, error) {
 	u, ok := c.(*net.UnixConn)
 	if !ok {
 		c.Close()
-		return nil, errors.New("the descriptor is no Unix socket")
+		return nil, errors.New("the descriptor is not a Unix socket")
 	}
 	return NewConn(u), nil
 }
@@ -65,7 +65,7 @@ func FromFD(fd int) (*Conn, error) {
 // Send sends a message. Descriptors go with it, and stay open here.
 func (c *Conn) Send(m Message, fds ...int) error {
 	if len(fds) > maxFDs {
-		return fmt.Errorf("%d descriptors in a message: %d at the most", len(fds), maxFDs)
+		return fmt.Errorf("%d descriptors in a message: the limit is %d", len(fds), maxFDs)
 	}
 	data := m.Data
 	m.Data = nil
@@ -113,7 +113,7 @@ func (c *Conn) Receive() (m Message, fds []int, err error) {
 	}
 	head, data := binary.LittleEndian.Uint32(sizes), binary.LittleEndian.Uint32(sizes[4:])
 	if head > maxHead || data > maxData {
-		return m, fds, errors.New("this is no message of pen")
+		return m, fds, errors.New("not a pen message")
 	}
 	b := make([]byte, head+data)
 	if _, err = io.ReadFull(c, b); err != nil {

@@ -41,7 +41,7 @@ func (c *Clients) kind(g *clientLog, target string) kind {
 // openTarget opens a target. The caller holds mu.
 func (c *Clients) openTarget(ctx context.Context, t *logTarget) (err error) {
 	if c.kind(t.clientLog, t.target) == logFile && !t.mayReopen() {
-		return fmt.Errorf("%s: %d files of before hang in a write", t.name, maxHanging)
+		return fmt.Errorf("%s: %d previous files are still blocked in a write", t.name, maxHanging)
 	}
 	t.to, err = c.connect(ctx, t)
 	return err
@@ -136,7 +136,7 @@ func openLogFile(name string) (spool.Target, error) {
 }
 
 // errNoSyslog is for systems without syslog, and for a chroot without its socket.
-var errNoSyslog = errors.New("the system's log can not be reached: in a jail set access_log syslog at the start, or name a file")
+var errNoSyslog = errors.New("the system's log cannot be reached: in a jail set access_log syslog at the start, or name a file")
 
 // syslogTarget sends each line as a message of its own.
 type syslogTarget struct{ *Syslog }

@@ -87,7 +87,7 @@ func checkGateway(l *config.Local, addresses vip.Config, gateway vip.Gateway) er
 	}
 	err := vip.CheckGateway(addresses, gateway)
 	if errors.Is(err, vip.ErrNoGateway) {
-		return errors.New("gateway auto: no default route on the interface of the address; when the two peers lose each other, some neighbour has to answer: say gateway ADDR, a machine of that subnet that is always on, which is surer")
+		return errors.New("gateway auto: no default route on the interface of the address; when the two peers lose each other, some neighbour has to answer: it is safer to set gateway ADDR to a machine in that subnet that is always on")
 	}
 	return nil // other errors are reported by vip.Check
 }

@@ -29,7 +29,7 @@ func PortOwner(at netip.AddrPort) error {
 		if pid == "" || err != nil || filepath.Base(name) == filepath.Base(own) && pid != fmt.Sprint(os.Getpid()) {
 			continue
 		}
-		return fmt.Errorf("%s has port %d (process %s): pen can not start beside it", filepath.Base(name), at.Port(), pid)
+		return fmt.Errorf("%s has port %d (process %s): pen cannot start beside it", filepath.Base(name), at.Port(), pid)
 	}
 	return nil
 }

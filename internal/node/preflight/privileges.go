@@ -78,7 +78,7 @@ func unreadableByServiceUser(l *config.Local, v *state.View) (all []config.Probl
 			if info, err := os.Stat(name); err == nil && info.IsDir() {
 				mode = "0750"
 			}
-			err := fmt.Errorf("the service runs as user %s, who can not read %s: chown root:%[1]s %[2]s && chmod %[3]s %[2]s", serviceUser, name, mode)
+			err := fmt.Errorf("the service runs as user %s, who cannot read %s: chown root:%[1]s %[2]s && chmod %[3]s %[2]s", serviceUser, name, mode)
 			all = append(all, config.Problem{Service: service, Keyword: word, Err: err, Warning: true})
 		}
 	}

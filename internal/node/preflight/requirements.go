@@ -51,7 +51,7 @@ func missingRequirements(c *subject) (all []config.Problem) {
 		addProblem("data_dir", "", checkStateDir(l.DataDir))
 	}
 	if db := v.Global.GeoIPDB; who.Denied(db) != "" {
-		err := fmt.Errorf("geoip_db: user %s can not read %s: a new one counts after a restart only", l.User, db)
+		err := fmt.Errorf("geoip_db: user %s cannot read %s: a new one takes effect only after a restart", l.User, db)
 		all = append(all, config.Problem{Keyword: "geoip_db", Err: err, Warning: true})
 	}
 	all = append(all, unreadableByServiceUser(l, v)...)
@@ -127,7 +127,7 @@ func unreadableCertificates(l *config.Local, who *privileges.User, s *state.Serv
 		name string
 	}{{state.OptTLSCertificate, who.Denied(proxy.CertificateAndKeyFiles(s)...)}, {state.OptTLSKey, s.TLS.Key}, {state.OptTLSCAFile, s.TLS.CAFile}} {
 		if who.Denied(f.name) != "" {
-			err := fmt.Errorf("%v: user %s can not read %s: when it is renewed, that counts after a restart only", f.Option, l.User, f.name)
+			err := fmt.Errorf("%v: user %s cannot read %s: a renewal takes effect only after a restart", f.Option, l.User, f.name)
 			all = append(all, config.Problem{Service: s.Name, Keyword: f.String(), Err: err, Warning: true})
 		}
 	}
@@ -137,7 +137,7 @@ func unreadableCertificates(l *config.Local, who *privileges.User, s *state.Serv
 	certificates, _ := filepath.Glob(filepath.Join(s.TLS.SNIPath, "*.crt"))
 	keys, _ := filepath.Glob(filepath.Join(s.TLS.SNIPath, "*.key"))
 	if name := who.Denied(append(certificates, keys...)...); name != "" { // the first one is enough; the others are probably alike
-		err := fmt.Errorf("%v: user %s can not read %s, and it is read when a client asks for the name: chgrp and chmod 0640", state.OptTLSSNIPath, l.User, name)
+		err := fmt.Errorf("%v: user %s cannot read %s, and it is read when a client asks for the name: chgrp and chmod 0640", state.OptTLSSNIPath, l.User, name)
 		all = append(all, config.Problem{Service: s.Name, Keyword: state.OptTLSSNIPath.String(), Err: err})
 	}
 	return all
@@ -179,14 +179,14 @@ func checkStateDir(dir string) error {
 		case err == nil && !info.IsDir():
 			err = &os.PathError{Op: "open", Path: at, Err: syscall.ENOTDIR}
 		case err == nil && privileges.IsKernelDir(at):
-			err = fmt.Errorf("%s has no files but the kernel's", at)
+			err = fmt.Errorf("%s is on a kernel file system", at)
 		case err == nil:
 			err = spool.CheckDirWritable(at)
 		}
 		if err == nil || at == dir {
 			return err
 		}
-		return fmt.Errorf("%s can not be made: %w", dir, err)
+		return fmt.Errorf("%s cannot be created: %w", dir, err)
 	}
 }
 

@@ -31,7 +31,7 @@ func TestKeysAreReadWithTheEyesOfTheUser(t *testing.T) {
 		t.Skip(err)
 	}
 	local := &config.Local{User: "nobody"}
-	if got := missingForService(local, nobody, s); len(got) != 1 || got[0].Keyword != "ssl_sni_path" || !strings.Contains(got[0].Err.Error(), "user nobody can not read "+names) {
+	if got := missingForService(local, nobody, s); len(got) != 1 || got[0].Keyword != "ssl_sni_path" || !strings.Contains(got[0].Err.Error(), "user nobody cannot read "+names) {
 		t.Errorf("a key for root alone: got %v", got)
 	}
 	s.TLS.Key, s.TLS.SNIPath = key, ""

@@ -35,7 +35,7 @@ func checkTransparent(s *state.Service) (all []error) {
 	own, _ := self.Addresses()
 	for i, v := range s.Servers {
 		if v.Usable() && !v.Path() && (v.IP.IsLoopback() || slices.Contains(own, v.IP.Unmap())) {
-			all = append(all, fmt.Errorf("server %d, %v, is on this machine: its answers go to the clients past pen, and every connect to it times out", i, v.IP))
+			all = append(all, fmt.Errorf("server %d, %v, is on this machine: its replies bypass pen, and every connect to it times out", i, v.IP))
 		}
 	}
 	for _, six := range []bool{false, true} {
@@ -48,7 +48,7 @@ func checkTransparent(s *state.Service) (all []error) {
 		case err != nil:
 			all = append(all, err)
 		case !there:
-			all = append(all, fmt.Errorf("the servers' answers are for the clients and have to be taken in here on their way, and no rule does that for %s: %s; and the servers must send them through this machine: ip %sroute replace default via THIS-MACHINE",
+			all = append(all, fmt.Errorf("the servers' replies are addressed to the clients and must be intercepted here, and no rule does that for %s: %s; and the servers must send them through this machine: ip %sroute replace default via THIS-MACHINE",
 				family(six), transparentCommands(six), familyFlag(six)))
 		}
 	}

@@ -86,7 +86,7 @@ func CheckDataDir(dir string, was fs.FileInfo) error {
 		f, err = os.CreateTemp(dir, ".probe-*")
 	}
 	if err != nil {
-		return fmt.Errorf("data_dir: the user of the process can not use %s: it must own it, and be able to pass every directory above it: %w", dir, err)
+		return fmt.Errorf("data_dir: the user of the process cannot use %s: it must own it, and be able to pass every directory above it: %w", dir, err)
 	}
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }

@@ -188,7 +188,7 @@ func TestDataDirectoryMustStayReachable(t *testing.T) {
 			t.Errorf("%s: got %v\n%s\nwant %q in it", what, err, out, want)
 		}
 	}
-	run("somebody else's", "", "can not use "+data+": it must own it")
+	run("somebody else's", "", "cannot use "+data+": it must own it")
 	if err := os.Chown(data, nobody.UID, nobody.GID); err != nil {
 		t.Fatal(err)
 	}
@@ -204,5 +204,5 @@ func TestDataDirectoryMustStayReachable(t *testing.T) {
 	if err := os.Chmod(top+"/var", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	run("behind a closed door", "", "can not use "+data+": it must own it")
+	run("behind a closed door", "", "cannot use "+data+": it must own it")
 }

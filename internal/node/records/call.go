@@ -23,7 +23,7 @@ var ErrNoHandler error = remoteError("it does not answer such requests")
 // see it twice. Call fails at once with cluster.ErrOldNode or cluster.ErrNotAlive.
 func (x *Exchange) Call(ctx context.Context, peer cluster.ID, t Topic, request []byte) ([]byte, error) {
 	if len(request) > MaxValue {
-		return nil, fmt.Errorf("request of %d bytes, of at most %d", len(request), MaxValue)
+		return nil, fmt.Errorf("request of %d bytes, the limit is %d", len(request), MaxValue)
 	}
 	to := route{peer, t}
 	if s := x.idle.take(to); s != nil {
@@ -77,7 +77,7 @@ func (x *Exchange) handle(from route, request []byte) ([]byte, error) {
 	}
 	reply, err := h(from.peer, request)
 	if len(reply) > MaxValue {
-		return nil, fmt.Errorf("reply of %d bytes, of at most %d", len(reply), MaxValue)
+		return nil, fmt.Errorf("reply of %d bytes, the limit is %d", len(reply), MaxValue)
 	}
 	return reply, err
 }

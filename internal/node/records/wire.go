@@ -201,7 +201,7 @@ func readBytes(r *bufio.Reader, limit int) ([]byte, error) {
 		return nil, err
 	}
 	if n > uint64(limit) {
-		return nil, fmt.Errorf("%w: %d bytes, of at most %d", errMalformed, n, limit)
+		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", errMalformed, n, limit)
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {

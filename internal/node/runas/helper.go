@@ -155,7 +155,7 @@ func (j *job) run(ctx context.Context, change notify.Change, out io.Writer) erro
 	args, env := j.args, []string{"PEN_CLUSTER=" + j.cluster, "PEN_NODE=" + self.Name()}
 	if j.keyword == forNotify {
 		if !slices.Contains([]string{"holder", "standby", "fault"}, change.State) {
-			return fmt.Errorf("%q is no role", change.State)
+			return fmt.Errorf("unknown role %q", change.State)
 		}
 		change.Reason = unsafeInReason.ReplaceAllString(change.Reason[:min(len(change.Reason), maxReason)], "")
 		args, env = change.Arguments(j.cluster, self.Name())

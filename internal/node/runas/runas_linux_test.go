@@ -83,7 +83,7 @@ func TestProgramsGetTheirUserAndOnlyValidValues(t *testing.T) {
 		t.Errorf("got %v, want status 3", exit)
 	}
 	wants(t, s.Notify(s.local)(t.Context(), notify.Change{State: "fault", Term: 7, Reason: "a: \"$(b)\";\n*"}, &out), "exit status 3")
-	wants(t, s.Notify(s.local)(t.Context(), notify.Change{State: "--help"}, &out), "is no role")
+	wants(t, s.Notify(s.local)(t.Context(), notify.Change{State: "--help"}, &out), "unknown role")
 	if got, want := out.String(), "root root / shop 1 a b []\nnobody nobody / shop 3 fault shop 7 [a: b]\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -68,7 +68,7 @@ func readPassword(name string) (health.Password, error) {
 	case err != nil:
 		return "", err
 	case !info.Mode().IsRegular() || info.Size() > health.MaxPassword:
-		return "", fmt.Errorf("%s is not a plain file of at most %d bytes", name, health.MaxPassword)
+		return "", fmt.Errorf("%s is not a regular file of at most %d bytes", name, health.MaxPassword)
 	}
 	contents, err := os.ReadFile(name)
 	if err != nil {

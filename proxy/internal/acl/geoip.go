@@ -196,7 +196,7 @@ func readDatabase(file string) (*database, error) {
 func parseDatabase(raw []byte) (b *database, err error) {
 	reader, err := maxminddb.OpenBytes(raw)
 	if err != nil {
-		return nil, fmt.Errorf("is no database of MaxMind's kind: %w", err)
+		return nil, fmt.Errorf("is not a MaxMind database: %w", err)
 	}
 	b = &database{reader: reader, countries: map[uintptr]Country{}, buildTime: time.Unix(int64(reader.Metadata.BuildEpoch), 0)}
 	known := false
@@ -215,7 +215,7 @@ func parseDatabase(raw []byte) (b *database, err error) {
 		known = known || at != 0
 	}
 	if !known {
-		return nil, errors.New("has no countries: take one of the kind GeoLite2-Country")
+		return nil, errors.New("has no countries: use a database such as GeoLite2-Country")
 	}
 	return b, nil
 }

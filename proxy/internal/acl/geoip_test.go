@@ -119,7 +119,7 @@ func TestDatabasesWithoutCountriesAreRefused(t *testing.T) {
 		raw  []byte
 		want string
 	}{
-		{"empty file", nil, "is no database"},
+		{"empty file", nil, "is not a MaxMind database"},
 		{"no record", rig.Countries(time.Now(), nil), "has no countries"},
 		{"records of something else", rig.Countries(time.Now(), map[netip.Prefix]string{netip.MustParsePrefix("10.0.0.0/8"): ""}), "has no countries"},
 		{"names for codes", rig.Countries(time.Now(), map[netip.Prefix]string{netip.MustParsePrefix("10.0.0.0/8"): "Sweden"}), "has no countries"},

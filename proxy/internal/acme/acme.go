@@ -46,7 +46,7 @@ func Read(webRoot, token string) ([]byte, error) {
 		return nil, err
 	}
 	if !seen.Mode().IsRegular() || seen.Size() > maxAnswer {
-		return nil, fmt.Errorf("%s is no plain file of %d bytes at most", name, maxAnswer)
+		return nil, fmt.Errorf("%s is not a regular file of at most %d bytes", name, maxAnswer)
 	}
 	if isHardLinked(seen) {
 		return nil, errors.New(name + " is a hard link")

@@ -37,7 +37,7 @@ func parseAuthority(b *pem.Block) (a caCert, err error) {
 		return a, err
 	}
 	if rest, err = asn1.Unmarshal(rest, &a.trust); err == nil && len(rest) > 0 {
-		err = errors.New("there is something behind its trust settings")
+		err = errors.New("trailing data after its trust settings")
 	}
 	return a, err
 }
@@ -85,7 +85,7 @@ func (src *sources) authorities() (all []caCert, faults []error, err error) {
 		all, faults = append(all, some...), append(faults, more...)
 	}
 	if len(all) > maxAuthorities {
-		return nil, nil, fmt.Errorf("%d certificates of authorities, %d are the most", len(all), maxAuthorities)
+		return nil, nil, fmt.Errorf("%d CA certificates, the limit is %d", len(all), maxAuthorities)
 	}
 	return all, faults, nil
 }
@@ -97,7 +97,7 @@ func readDirectory(dir string) (all []caCert, faults []error, err error) {
 		return nil, nil, files.Error(dir, err)
 	}
 	if len(entries) > maxAuthorities {
-		return nil, nil, fmt.Errorf("read %s: has %d files, %d are the most", dir, len(entries), maxAuthorities)
+		return nil, nil, fmt.Errorf("read %s: has %d files, the limit is %d", dir, len(entries), maxAuthorities)
 	}
 	for _, e := range entries {
 		name := filepath.Join(dir, e.Name())

@@ -72,7 +72,7 @@ func inspectName(settings *state.TLS, name string) []Fault {
 		return nil
 	}
 	if asked := strings.TrimPrefix(name, wildcard+"."); !isHostName(asked) {
-		err := fmt.Errorf("%s: no client asks for this name; files have the name of a host in small letters, and %s.example.com is for all names below example.com", files.certificate, wildcard)
+		err := fmt.Errorf("%s: no client asks for this name; files have a host name in lower case, and %s.example.com is for all names below example.com", files.certificate, wildcard)
 		return []Fault{{Option: state.OptTLSSNIPath, Err: err, Warning: true}}
 	}
 	return files.inspect(state.OptTLSSNIPath, state.OptTLSSNIPath)

@@ -74,7 +74,7 @@ func listSources(settings *state.TLS, known *certIndex) (all []sources, err erro
 	}
 	switch {
 	case len(all) > maxListed:
-		return all[:maxListed], fmt.Errorf("%d certificates are more than %d: ssl_sni_path has no limit", len(all), maxListed)
+		return all[:maxListed], fmt.Errorf("%d certificates exceed the limit of %d: ssl_sni_path has no limit", len(all), maxListed)
 	case len(all) == 0 && err == nil:
 		err = fmt.Errorf("read %s: has no certificate file (*%s)", paths[0], strings.Join(certificateSuffixes, ", *"))
 	}

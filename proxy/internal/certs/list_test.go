@@ -125,7 +125,7 @@ func TestDirectoryIsFollowed(t *testing.T) {
 
 func TestDirectoryIsBounded(t *testing.T) {
 	t.Parallel()
-	for n, want := range map[int]string{0: "has no certificate file", 1: "0.pem", maxListed + 1: "more than 1024"} {
+	for n, want := range map[int]string{0: "has no certificate file", 1: "0.pem", maxListed + 1: "the limit of 1024"} {
 		dir := t.TempDir()
 		for i := range n {
 			certtest.WriteFile(t, dir, fmt.Sprint(i, ".pem"), nil)

@@ -69,7 +69,7 @@ func pemFault(block []byte, alone bool) string {
 	case good != nil:
 		return ""
 	case !bytes.Contains(block, []byte("-----END ")):
-		return fmt.Sprintf("the block %q has no end: something was cut off", kind)
+		return fmt.Sprintf("the block %q has no end: the file is truncated", kind)
 	}
-	return fmt.Sprintf("the block %q does not read: a part of it is gone, or was changed", kind)
+	return fmt.Sprintf("the block %q is malformed: part of it is missing or was changed", kind)
 }

@@ -40,7 +40,7 @@ func TestDamagedPEM(t *testing.T) {
 	lines := bytes.Count(first, []byte("\n"))
 	middle := bytes.Index(second, []byte("\n")) + 70 // in its second line
 	gap := slices.Concat(second[:middle], second[middle+2:])
-	const begins, ends, reads = `the block "CERTIFICATE" does not begin a line of its own`, `the block "CERTIFICATE" has no end: something was cut off`, `the block "CERTIFICATE" does not read: a part of it is gone, or was changed`
+	const begins, ends, reads = `the block "CERTIFICATE" does not begin a line of its own`, `the block "CERTIFICATE" has no end: the file is truncated`, `the block "CERTIFICATE" is malformed: part of it is missing or was changed`
 	for _, c := range []struct {
 		name, want  string
 		authorities []byte
@@ -160,7 +160,7 @@ func TestEveryBadCertificateOfANameIsReported(t *testing.T) {
 		"ssl_sni_path false certificate bad.example.crt: has no PEM block CERTIFICATE",
 		`ssl_sni_path false half.example.crt:1: the block "CERTIFICATE" has no end`,
 		"ssl_sni_path false read keyless.example.key: no such file or directory",
-		"ssl_sni_path true certificate old.example.crt: not valid since",
+		"ssl_sni_path true certificate old.example.crt: expired on",
 		"ssl_sni_path false certificate other.example.crt with key other.example.key: tls: private key does not match public key",
 	}
 	if !slices.EqualFunc(got, want, strings.HasPrefix) {

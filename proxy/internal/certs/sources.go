@@ -120,7 +120,7 @@ func (src *sources) load() (*bundle, error) {
 	pair, faults, err := src.pair()
 	// Any other error refuses the new settings, but a file of a directory would only be left out.
 	if err != nil && src.fallback != nil && (src.found || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)) {
-		b.warnings = append(b.warnings, fmt.Errorf("%w: it stays as it was read before", err))
+		b.warnings = append(b.warnings, fmt.Errorf("%w: the previous version stays in use", err))
 		pair, err, b.fromFallback = *src.fallback, nil, true
 	}
 	if err != nil {
@@ -128,7 +128,7 @@ func (src *sources) load() (*bundle, error) {
 	}
 	b.certificate = pair
 	if end := b.certificate.Leaf.NotAfter; time.Now().After(end) {
-		b.warnings = append(b.warnings, fmt.Errorf("certificate %s: not valid since %s", src.certificate, end.Format(time.DateTime)))
+		b.warnings = append(b.warnings, fmt.Errorf("certificate %s: expired on %s", src.certificate, end.Format(time.DateTime)))
 	}
 	authorities, caFaults, err := src.authorities()
 	if err != nil {
@@ -196,7 +196,7 @@ func checkPEM(certFile string, cert []byte, keyFile string, key []byte) error {
 		return fmt.Errorf("certificate %s: %w", certFile, missingCertReason(cert))
 	}
 	if countPEM(key, "ENCRYPTED PRIVATE KEY") > 0 || bytes.Contains(key, []byte("Proc-Type: 4,ENCRYPTED")) {
-		return fmt.Errorf("key %s: is encrypted, and nobody is there to ask for the password; store it without one", keyFile)
+		return fmt.Errorf("key %s: is encrypted, and pen cannot prompt for a password; store it without one", keyFile)
 	}
 	if countPEM(key, "PRIVATE KEY")+countPEM(key, "RSA PRIVATE KEY")+countPEM(key, "EC PRIVATE KEY") == 0 {
 		return fmt.Errorf("key %s: has no PEM block PRIVATE KEY", keyFile)

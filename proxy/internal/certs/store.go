@@ -107,7 +107,7 @@ func isDirectory(name string) error {
 	case err != nil:
 		return files.Error(name, err)
 	case !info.IsDir():
-		return fmt.Errorf("read %s: %w", name, errors.New("is no directory"))
+		return fmt.Errorf("read %s: %w", name, errors.New("is not a directory"))
 	}
 	return nil
 }

@@ -25,10 +25,10 @@ func NewClient(set state.ServerTLS) (*Client, error) {
 	}
 	var err error
 	if c.roots, err = ServerAuthorities(set.CAFile); err != nil {
-		return nil, fmt.Errorf("authorities for servers: %w", err)
+		return nil, fmt.Errorf("CA certificates for servers: %w", err)
 	}
 	if c.roots.Equal(x509.NewCertPool()) { // no error for package x509, but every handshake would fail
-		return nil, fmt.Errorf("authorities for servers: %s has none; set ssl_servers_ca_file to a file with their CA certificate", cmp.Or(set.CAFile, "this system"))
+		return nil, fmt.Errorf("CA certificates for servers: %s has none; set ssl_servers_ca_file to a file with their CA certificate", cmp.Or(set.CAFile, "this system"))
 	}
 	return c, nil
 }

@@ -19,7 +19,7 @@ func Read(name string, limit int64) ([]byte, error) {
 		return nil, Error(name, err)
 	}
 	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("read %s: is no plain file", name)
+		return nil, fmt.Errorf("read %s: is not a regular file", name)
 	}
 	f, err := os.Open(name)
 	if err != nil {

@@ -21,7 +21,7 @@ func TestRead(t *testing.T) {
 		want string
 	}{
 		{name, "read " + name + ": is longer than 4 bytes"},
-		{dir, "read " + dir + ": is no plain file"},
+		{dir, "read " + dir + ": is not a regular file"},
 		{name + "b", "read " + name + "b: no such file or directory"},
 	} {
 		if _, err := Read(c.name, 4); err == nil || err.Error() != c.want {

@@ -27,10 +27,10 @@ func (r *Range) check(sv *state.Service, timestamps bool) (listener, connections
 	}
 	switch flows := r.Count - r.Count/ReservedShare; {
 	case sv.Protocol == state.UDP && sv.ConnMax > flows && r.Count > 0:
-		connections = fmt.Errorf("%d flows of UDP need as many local ports, and this machine has %d for them: widen net.ipv4.ip_local_port_range, "+
+		connections = fmt.Errorf("%d UDP flows need as many local ports, and this machine has %d for them: widen net.ipv4.ip_local_port_range, "+
 			"and name ports that somebody listens on in net.ipv4.ip_local_reserved_ports", sv.ConnMax, flows)
 	case sv.Protocol != state.UDP && !timestamps:
-		connections = errors.New("net.ipv4.tcp_timestamps is 0, so the local port of a short connection can not be used again for a minute, whatever net.ipv4.tcp_tw_reuse says: " +
+		connections = errors.New("net.ipv4.tcp_timestamps is 0, so the local port of a short connection cannot be used again for a minute, whatever net.ipv4.tcp_tw_reuse says: " +
 			"turn it on, or some 470 connections a second to a server are the limit")
 	}
 	return listener, connections

@@ -40,7 +40,7 @@ func TestCheckPorts(t *testing.T) {
 		aboutListener, aboutConns string
 	}{
 		{"32768 60999", "", "0.0.0.0:40000", state.UDP, 24703, false, "", ""},
-		{"32768 60999", "", "0.0.0.0:40000", state.UDP, 24704, false, "", "24704 flows of UDP need as many local ports, and this machine has 24703"},
+		{"32768 60999", "", "0.0.0.0:40000", state.UDP, 24704, false, "", "24704 UDP flows need as many local ports, and this machine has 24703"},
 		{"32768 60999", "", "0.0.0.0:80", state.TCP, 1 << 20, false, "", ""},
 		{"32768 60999", "", "0.0.0.0:80", state.TCP, 500, true, "", "net.ipv4.tcp_timestamps is 0"},
 		{"1024 65000", "", "0.0.0.0:24224", state.TCP, 500, false, "gives port 24224 to connections, too", ""},

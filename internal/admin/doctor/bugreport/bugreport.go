@@ -60,7 +60,7 @@ func Write(ctx context.Context, name string, ask Ask, logs []string) (err error)
 	now := time.Now()
 	add := func(name string, content []byte, failed error) error {
 		if failed != nil {
-			content = fmt.Appendf(content, "\nnot all of it could be had: %v\n", failed)
+			content = fmt.Appendf(content, "\nincomplete: %v\n", failed)
 		}
 		content = Redact(content)
 		head := &tar.Header{Name: "pen-report/" + name, Mode: 0o600, Size: int64(len(content)), ModTime: now}

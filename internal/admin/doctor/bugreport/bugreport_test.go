@@ -66,7 +66,7 @@ func TestReportHasNoSecrets(t *testing.T) {
 			t.Errorf("%q is in the report", secret)
 		}
 	}
-	for _, want := range []string{"doctor says", "cluster log 100 says", "half\nnot all of it could be had: it hangs", "Linux", "a line\n"} {
+	for _, want := range []string{"doctor says", "cluster log 100 says", "half\nincomplete: it hangs", "Linux", "a line\n"} {
 		if !strings.Contains(all, want) {
 			t.Errorf("%q is not in the report:\n%s", want, all)
 		}

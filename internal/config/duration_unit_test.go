@@ -1,0 +1,31 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestDurationWithUnit(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		"idle_timeout 5m":       "idle_timeout is in seconds: write 300",
+		"idle_timeout 5MIN":     "idle_timeout is in seconds: write 300",
+		"tracking 2d":           "tracking is in seconds: write 172800",
+		"tracking 1h30m":        "tracking is in seconds: write 5400",
+		"tracking 1m30s":        "tracking is in seconds: write 90",
+		"health_timeout 500ms":  "health_timeout is in seconds: write 0.5",
+		"server 0 blacklist 1h": "blacklist is in seconds: write 3600",
+		"ban 192.0.2.1 2h":      "ban is in minutes: write 120",
+		"idle_timeout 500ms":    "idle_timeout is in whole seconds, expected a number",
+		"slow_start 9999h":      "slow_start is in seconds, expected a number from 1 to",
+		"tracking 2000000000d":  `"2000000000d" for tracking`,
+		"tracking min":          `"min" for tracking`,
+		"conn_max 5m":           `"5m" for conn_max`,
+	} {
+		r := newParser(InControl)
+		r.line(line)
+		if len(r.errs) != 1 || !strings.HasPrefix(r.errs.Error(), want) {
+			t.Errorf("%s: got %q, want %q", line, r.errs.Error(), want)
+		}
+	}
+}
