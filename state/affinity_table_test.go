@@ -124,7 +124,7 @@ func same(t interface{ Fatalf(string, ...any) }, what string, got, want any) {
 	if reflect.DeepEqual(got, want) {
 		return // cmp is thorough and slow
 	}
-	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b netip.Addr) bool { return a == b }),
+	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b netip.Addr) bool { return a == b }), cmp.Comparer(func(a, b netip.Prefix) bool { return a == b }),
 		cmp.Comparer(func(a, b netip.AddrPort) bool { return a == b }), cmp.AllowUnexported(View{}, Value{}, outcome{}, Change{}),
 		cmp.FilterPath(func(p cmp.Path) bool { return p.Last().String() == ".clients" }, cmp.Ignore())); d != "" {
 		t.Fatalf("%s (-want +got):\n%s", what, d)

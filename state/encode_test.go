@@ -193,6 +193,9 @@ func FuzzDecode(f *testing.F) {
 		b, _ := c.Append(nil)
 		f.Add(b)
 	}
+	for _, o := range goldenOps() {
+		f.Add(encoded(f, Command{Ops: []Op{SetLevel{NewestLevel}, AddService{"web"}, o}}))
+	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var c Command
 		var err error
@@ -231,6 +234,11 @@ func FuzzRestore(f *testing.F) {
 	f.Add(blocksOf(f, saved(f, m)), false)
 	f.Add(blocksOf(f, saved(f, New())), false)
 	f.Add(saved(f, m), true)
+	for _, o := range goldenOps() {
+		if m := New(); m.Apply(Command{Ops: []Op{SetLevel{NewestLevel}, AddService{"web"}, o}}).Err == nil {
+			f.Add(blocksOf(f, saved(f, m)), false)
+		}
+	}
 	f.Fuzz(func(t *testing.T, b []byte, raw bool) {
 		if !raw {
 			b = snapshotOf(b)
