@@ -77,12 +77,9 @@ type heartbeatReply struct {
 
 var errNotLeader = errors.New("this node does not lead any more")
 
-// heartbeat serves one heartbeat call from raft. The call spans several real heartbeats: raft needs
-// only occasional confirmation that there is a quorum.
-func (h *heartbeatSender) heartbeat(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, p *raft.AppendEntriesResponse) error {
-	now := time.Now()
-	w := raftCall{after: now.Add(h.period()), done: make(chan heartbeatReply, 1)}
-	h.mu.Lock()
+// target sends heartbeats like q to a follower until raft's next call is overdue. It is called with
+// mu held.
+func (h *heartbeatSender) target(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, now time.Time) *heartbeatTarget {
 	f := h.to[id]
 	if f == nil {
 		f = &heartbeatTarget{id: id}
@@ -93,6 +90,32 @@ func (h *heartbeatSender) heartbeat(id raft.ServerID, at raft.ServerAddress, q *
 		h.next.Reset(0)
 	}
 	f.at, f.request, f.until = at, *q, now.Add(2*h.raft)
+	return f
+}
+
+// beginEarly starts the heartbeats to a follower that has answered q, without waiting for raft's
+// first call of the term. Raft keeps the pace with which it started, so that call could come after
+// the end of a lease that a shorter timeout has set.
+func (h *heartbeatSender) beginEarly(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest) {
+	if h.shortest() >= h.raft {
+		return
+	}
+	empty := *q
+	empty.PrevLogEntry, empty.PrevLogTerm, empty.Entries, empty.LeaderCommitIndex = 0, 0, nil, 0
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if f := h.to[id]; f == nil || f.request.Term < q.Term {
+		h.target(id, at, &empty, time.Now())
+	}
+}
+
+// heartbeat serves one heartbeat call from raft. The call spans several real heartbeats: raft needs
+// only occasional confirmation that there is a quorum.
+func (h *heartbeatSender) heartbeat(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, p *raft.AppendEntriesResponse) error {
+	now := time.Now()
+	w := raftCall{after: now.Add(h.period()), done: make(chan heartbeatReply, 1)}
+	h.mu.Lock()
+	f := h.target(id, at, q, now)
 	f.waiting = append(f.waiting, w)
 	h.mu.Unlock()
 	var late <-chan time.Time // nil: raft's timeout is at least this node's

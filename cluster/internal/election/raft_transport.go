@@ -137,7 +137,11 @@ func (t *Transport) AppendEntries(id raft.ServerID, a raft.ServerAddress, q *raf
 	if isHeartbeat(q) {
 		return t.heartbeats.heartbeat(id, a, q, p)
 	}
-	return t.append(id, a, q, p)
+	err := t.append(id, a, q, p)
+	if err == nil && p.Term == q.Term {
+		t.heartbeats.beginEarly(id, a, q)
+	}
+	return err
 }
 
 func (t *Transport) append(id raft.ServerID, a raft.ServerAddress, q *raft.AppendEntriesRequest, p *raft.AppendEntriesResponse) error {
