@@ -40,6 +40,13 @@ func (l *streamLayer) Dial(a raft.ServerAddress, timeout time.Duration) (net.Con
 	// The dial must not outlast the request: heartbeats wait for it.
 	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, 3*l.elector.Timeout()))
 	defer cancel()
+	go func() { // raft's shutdown waits for it too
+		select {
+		case <-l.stopped:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
 	c, err := l.dialNode(ctx, to)
 	if err != nil {
 		return nil, err
