@@ -25,8 +25,10 @@ func (v *VIP) announce(answering bool) {
 		v.burstBegun = false
 		return
 	}
-	if _, running := v.announces.nextSendTime(); f.addressesUp && (restart || !running || !v.burstBegun) {
+	if _, running := v.announces.nextSendTime(); f.addressesUp && (!running || !v.burstBegun) {
 		v.announces.burst(now)
+	} else if f.addressesUp && restart {
+		v.announces.repeat(now)
 	}
 	v.burstBegun = f.addressesUp
 	// Announcements due while an address is missing are skipped: a burst follows its return.

@@ -30,19 +30,34 @@ type schedule struct {
 	start time.Time
 	sent  int
 	again bool // a burst was requested within minBurstInterval of the last one
+
+	spaced bool      // see repeat
+	last   time.Time // of the last announcement
 }
 
 // burst starts a new burst, now or as soon as minBurstInterval allows.
 func (s *schedule) burst(now time.Time) {
-	if !s.start.IsZero() && now.Sub(s.start) < minBurstInterval {
+	if !s.start.IsZero() && !s.spaced && now.Sub(s.start) < minBurstInterval {
 		s.again = true
 		return
 	}
 	*s = schedule{start: now}
 }
 
+// repeat starts a burst whose announcements are minBurstInterval apart, however often it is called.
+// It is for the end of a partition, when a pair's own requests use half of what a switch allows.
+// A full burst that has just begun goes on instead.
+func (s *schedule) repeat(now time.Time) {
+	if s.spaced || now.Sub(s.start) >= minBurstInterval {
+		s.start, s.sent, s.spaced = now, 0, true
+	}
+}
+
 // withProbe reports whether an announcement comes with a probe.
-func (s *schedule) withProbe(now time.Time) bool { return now.Sub(s.start) >= announceOnlyTime }
+func (s *schedule) withProbe(now time.Time) bool {
+	age := now.Sub(s.start)
+	return age >= announceOnlyTime && (!s.spaced || age > time.Second)
+}
 
 // stop announces nothing more, and lets the next burst begin at once.
 func (s *schedule) stop() { *s = schedule{} }
@@ -61,6 +76,9 @@ func (s *schedule) nextSendTime() (time.Time, bool) {
 	if s.again {
 		after = min(after, minBurstInterval)
 	}
+	if s.spaced {
+		after = max(after, s.last.Add(minBurstInterval).Sub(s.start))
+	}
 	return s.start.Add(after), true
 }
 
@@ -74,9 +92,13 @@ func (s *schedule) fire(now time.Time) bool {
 	for {
 		at, ok := s.nextSendTime()
 		if !ok || at.After(now) {
-			return some
+			break
 		}
 		some = true
 		s.sent++
 	}
+	if some {
+		s.last = now
+	}
+	return some
 }

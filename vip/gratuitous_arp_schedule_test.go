@@ -139,3 +139,26 @@ func TestQuarrelIsBounded(t *testing.T) {
 		}
 	})
 }
+
+// A pair that meets again asks for announcements at each evaluation, until one node has yielded.
+func TestRepetitionsAreSpaced(t *testing.T) {
+	var s schedule
+	reunion := time.Now()
+	s.burst(reunion.Add(-time.Minute))
+	s.fire(reunion.Add(-time.Second))
+	var got []int
+	for ms := range 3000 {
+		now := reunion.Add(time.Duration(ms) * time.Millisecond)
+		if ms <= 300 && ms%25 == 0 {
+			s.repeat(now)
+		}
+		if s.fire(now) {
+			if got = append(got, ms); s.withProbe(now) {
+				got = append(got, ms)
+			}
+		}
+	}
+	if want := []int{0, 200, 400, 800, 1300, 2300, 2300}; !slices.Equal(got, want) {
+		t.Errorf("frames at %v ms, want %v", got, want)
+	}
+}
