@@ -138,6 +138,16 @@ func requiredSilence(hb time.Duration) time.Duration { return max(FallbackSilenc
 // gateway's last answer and its own last evaluation. See also PeerEvidence.HoldLimit.
 func FallbackHoldTime(hb time.Duration) time.Duration { return requiredSilence(hb) - fallbackMargin }
 
+// GrantTime is for how long a holder without a quorum may let its kernel answer after an evaluation.
+// probeAge is the time since another machine has repeated a probe for the address. The peer may then
+// take the address one probe interval after its next probe, and a holder that dies cannot yield.
+func GrantTime(hb, probeAge time.Duration) time.Duration {
+	if probeAge < max(hb, FallbackSilence) {
+		return hb / 2 // no probe interval is shorter while the holder's port is silent
+	}
+	return hb
+}
+
 // Action is what to do.
 type Action uint8
 

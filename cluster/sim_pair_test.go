@@ -22,6 +22,9 @@ import (
 // gatewayPlace is the router's in the network of a simulated pair.
 const gatewayPlace = 2
 
+// probeSpan is that of package vip.
+const probeSpan = 1600 * ms
+
 // pairNode is one life of one of two nodes, with a holder that goes by DecideFallback as that
 // of the daemon does, and what it would see in ARP.
 type pairNode struct {
@@ -122,8 +125,6 @@ func (s *pairSim) kill(i int, power, guard bool) {
 	s.left[i] = n.until
 	if power || guard || n.right == HoldsNothing {
 		s.left[i] = time.Now()
-	} else if !s.passes(i, 1-i) {
-		s.apart = time.Now() // its kernel's replies are lost, and no process is left to yield to the probes
 	}
 	boot := n.host.Hello
 	n.host.Vanish(power)
@@ -204,7 +205,11 @@ func (s *pairSim) look(i int, now time.Time) {
 	}
 	if last := len(n.sought) - probeCount; last >= 0 {
 		first, newest := n.sought[last], n.sought[len(n.sought)-1]
-		e.RepliesUnheard = newest.Sub(first) < 1200*ms && seen.MissesReplies(now.Sub(first), now.Sub(newest), hb)
+		e.RepliesUnheard = newest.Sub(first) < probeSpan && seen.MissesReplies(now.Sub(first), now.Sub(newest), hb)
+	}
+	grant := hb
+	if last := len(n.sought) - 1; last > 0 && n.sought[last].Sub(n.sought[last-1]) < probeSpan/2 {
+		grant = max(GrantTime(hb, now.Sub(n.sought[last])), n.until.Sub(now))
 	}
 	e.Claimed = e.Holds == HoldsNothing && !n.claimed.IsZero() && now.Sub(n.claimed) < min(1500*ms, seen.Silence-hb-50*ms)
 	d := DecideFallback(e, hb)
@@ -224,12 +229,12 @@ func (s *pairSim) look(i int, now time.Time) {
 			n.Fallback.SetActive(false)
 		}
 	case d.Act == ActAcquire && n.Fallback.SetActive(true):
-		n.right, n.shut, n.looked, n.until = HoldsChallenger, true, now, now.Add(min(hb, d.HoldTime))
+		n.right, n.shut, n.looked, n.until = HoldsChallenger, true, now, now.Add(min(grant, d.HoldTime))
 	case d.Act == ActKeep && (n.right != HoldsQuorum || n.Fallback.SetActive(true)):
 		if n.right == HoldsQuorum {
 			n.right, n.shut = HoldsIncumbent, true
 		}
-		n.looked, n.until = now, now.Add(min(hb, d.HoldTime))
+		n.looked, n.until = now, now.Add(min(grant, d.HoldTime))
 	case d.Act == ActRelease || d.Act == ActKeep:
 		n.right = HoldsNothing
 	}
@@ -380,6 +385,30 @@ func TestPairFaults(t *testing.T) {
 				}
 				if s.overlap > 0 || (s.both > 0) != c.two {
 					t.Errorf("both held it for %v, and for %v while nothing passed between them", s.overlap, s.both)
+				}
+			})
+		})
+	}
+}
+
+// A holder whose replies are lost yields to the third probe. If it dies with its guard just before,
+// its fence must close in time.
+func TestPairHolderDiesBeforeThirdProbe(t *testing.T) {
+	for _, hb := range []time.Duration{MinHeartbeat, 200 * ms, 500 * ms, time.Second} {
+		t.Run(hb.String(), func(t *testing.T) {
+			t.Parallel()
+			pairOf(t, 1, hb, func(t *testing.T, s *pairSim) {
+				holder := s.holder()
+				other := s.nodes[1-holder]
+				s.cut(true, [2]int{holder, 1 - holder})
+				for end := time.Now().Add(5 * time.Second); len(other.probes) < 2 && time.Now().Before(end); {
+					s.run(ms)
+				}
+				s.run(other.every - 2*ms)
+				s.kill(holder, false, false)
+				s.run(2 * time.Second)
+				if s.overlap > 0 || s.holder() != 1-holder {
+					t.Errorf("both held the address for %v, and now node %d does", s.overlap, s.holder())
 				}
 			})
 		})

@@ -53,7 +53,8 @@ func (p *probeSeries) stop() { *p = probeSeries{} }
 // addressProbers tracks machines that probe for one of our addresses before taking it. A prober
 // stops when it hears our reply, so one that keeps probing does not hear us.
 type addressProbers struct {
-	all []addressProber
+	all   []addressProber
+	again time.Time // see ProbeResult.ProbedAgain
 }
 
 type addressProber struct {
@@ -64,8 +65,8 @@ type addressProber struct {
 const (
 	maxAddressProbers = 8
 	// probeSpan is the longest time that three probes take from a node about to take the address,
-	// including nodes of an earlier version. Three beacons take longer.
-	probeSpan = 1200 * time.Millisecond
+	// which is 1.33 s with the longest heartbeat timeout. Three beacons take longer.
+	probeSpan = 1600 * time.Millisecond
 )
 
 // recordProbe records a probe and reports whether it is the machine's third within probeSpan.
@@ -82,6 +83,9 @@ func (a *addressProbers) recordProbe(mac net.HardwareAddr, at time.Time) (ProbeR
 	t := &a.all[i].probeTimes
 	copy(t[:], t[1:])
 	t[probeTimes-1] = at
+	if at.Sub(t[probeTimes-2]) <= probeSpan/2 {
+		a.again = at
+	}
 	return ProbeRun{First: t[0], Last: at}, !t[0].IsZero() && at.Sub(t[0]) <= probeSpan
 }
 

@@ -80,6 +80,7 @@ func (n *NetworkWatch) Result() ProbeResult {
 	s := ProbeResult{
 		Asked: n.noGatewayReason, Gateway: time.Since(n.replies.answered) < maxSteadyGap, LastAnswer: n.replies.answered, SteadySince: n.replies.steadySince, NoRouter: n.noRouter,
 		Claimed: n.claimed, ClaimedBy: n.by.String(), Free: n.free && n.tasks.Probe > 0, RepeatedProbes: n.repeatedProbes, LosslessSince: n.replies.losslessSince,
+		ProbedAgain: n.addressProbers.again,
 	}
 	switch {
 	case n.gateway.None:

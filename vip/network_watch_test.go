@@ -141,11 +141,11 @@ func TestWhichNeighbourIsAsked(t *testing.T) {
 	}
 }
 
-// Who asks three times within a second does not hear the answers. A holder's beacons
+// Who asks three times in a row does not hear the answers. A holder's beacons
 // are slower.
 func TestWhoDoesNotHear(t *testing.T) {
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 1}
-	for every, want := range map[time.Duration]int{160 * time.Millisecond: 8, 500 * time.Millisecond: 8, beaconEvery: 0} {
+	for every, want := range map[time.Duration]int{160 * time.Millisecond: 8, 500 * time.Millisecond: 8, 2 * time.Second / 3: 8, beaconEvery: 0} {
 		var a addressProbers
 		got := 0
 		for i := range 10 {
@@ -158,6 +158,9 @@ func TestWhoDoesNotHear(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("one probe every %v: %d too many of 10, want %d", every, got, want)
+		}
+		if a.again.IsZero() != (want == 0) {
+			t.Errorf("one probe every %v: probed again at %v", every, a.again)
 		}
 		a.forget(mac)
 		if _, ok := a.recordProbe(mac, time.Unix(1010, 0)); ok {

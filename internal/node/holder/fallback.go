@@ -64,6 +64,7 @@ type Fallback struct {
 	mu           sync.Mutex        // guards what follows
 	heartbeat    time.Duration     // as of the last evaluation; only evaluate changes it
 	holdLimit    time.Duration     // as of the last evaluation, see cluster.PeerEvidence.HoldLimit
+	grantTime    time.Duration     // as of the last evaluation, see cluster.GrantTime
 	holding      cluster.HoldBasis // changed only by setHolding
 	grant        cluster.Lease     // the current or last grant
 	confirmed    time.Time         // when the evidence last allowed holding the address
@@ -180,7 +181,7 @@ func (f *Fallback) startGrant(now time.Time, right cluster.HoldBasis, term uint6
 		return
 	}
 	f.votesBlocked, f.logged, f.since, f.confirmed = true, false, now, now
-	f.grant = cluster.Lease{Valid: true, CaughtUp: true, Term: term, Until: now.Add(min(f.heartbeat, lasts))}
+	f.grant = cluster.Lease{Valid: true, CaughtUp: true, Term: term, Until: now.Add(min(f.grantTime, lasts))}
 	f.setHolding(right)
 	f.notify()
 }
@@ -328,7 +329,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 		f.setHolding(cluster.HoldsNothing) // by now another may have taken the address
 		f.notify()
 	}
-	f.holdLimit = limit
+	f.holdLimit, f.grantTime = limit, cluster.GrantTime(f.heartbeat, now.Sub(net.ProbedAgain))
 	f.endGrantIfLeased(now, l)
 	f.expireOrder(now, seen)
 	e := cluster.Evidence{
@@ -439,7 +440,8 @@ func (f *Fallback) addrClaimed(e cluster.Evidence, s AnnouncerState, net vip.Pro
 func (f *Fallback) act(now time.Time, l cluster.Lease, e cluster.Evidence, d cluster.Decision, newest uint64) {
 	switch {
 	case d.Act == cluster.ActKeep && withoutQuorum(f.holding):
-		f.confirmed, f.holdTime, f.grant.Until = now, d.HoldTime, now.Add(min(f.heartbeat, d.HoldTime))
+		lasts := max(f.grantTime, f.grant.Until.Sub(now)) // the kernel may have the longer time already
+		f.confirmed, f.holdTime, f.grant.Until = now, d.HoldTime, now.Add(min(lasts, d.HoldTime))
 	case d.Act == cluster.ActKeep && l.Valid:
 		f.term, f.confirmed, f.holdTime = l.Term, now, d.HoldTime
 		f.setHolding(cluster.HoldsQuorum)
