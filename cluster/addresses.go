@@ -11,6 +11,8 @@ type Addresses struct {
 	Own []netip.Addr `json:"own,omitempty"` // configured on the node
 	// Expected are those that a holder should have, as far as the node knows.
 	Expected []netip.Addr `json:"expected,omitempty"`
+	// Confirmed are those of Own that the last holder known to the node has expected.
+	Confirmed []netip.Addr `json:"confirmed,omitempty"`
 	// Unheld are those that are not served while the node is the holder.
 	Unheld []netip.Addr `json:"unheld,omitempty"`
 }
@@ -28,11 +30,11 @@ func (a Addresses) bounded() Addresses {
 		}
 		return kept
 	}
-	return Addresses{bound(a.Own), bound(a.Expected), bound(a.Unheld)}
+	return Addresses{bound(a.Own), bound(a.Expected), bound(a.Confirmed), bound(a.Unheld)}
 }
 
 func (a Addresses) equal(b Addresses) bool {
-	return slices.Equal(a.Own, b.Own) && slices.Equal(a.Expected, b.Expected) && slices.Equal(a.Unheld, b.Unheld)
+	return slices.Equal(a.Own, b.Own) && slices.Equal(a.Expected, b.Expected) && slices.Equal(a.Confirmed, b.Confirmed) && slices.Equal(a.Unheld, b.Unheld)
 }
 
 // SetAddresses sets what the other nodes see as MemberStatus.Addresses. A change is sent at once.

@@ -12,7 +12,8 @@ import (
 // The addresses are in each node's file, not in the replicated settings, so a node that was off
 // during a change has other ones. The holder's addresses count: a node that lacks one of them can
 // hold fewer than the others. If such a node becomes the holder anyway, it goes on expecting the
-// address for as long as any member is known to have it.
+// address for as long as any member is known to have it. A node that has seen no holder since its
+// start goes by what the others remember of the last one.
 //
 // The union of all files would not do: an old file would bring back an address that was removed,
 // and may be another machine's by now.
@@ -29,6 +30,7 @@ type addressList struct {
 	file      []netip.Addr // in force once all nodes have them
 	inherited []netip.Addr // expected by the holder, or the last one, and not in force here
 	lacking   []netip.Addr // inherited, without those that this node is about to get
+	confirmed []netip.Addr // expected by the holder, or the last one, which may be this node
 	behind    time.Time    // since when others have an address that is only in the file here
 }
 
@@ -56,18 +58,24 @@ func (l *addressList) count() (total int, lacking []netip.Addr) {
 func (l *addressList) update(members []cluster.MemberStatus, now time.Time) cluster.Addresses {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var known, live []netip.Addr
+	var known, live, remembered []netip.Addr
 	var holder *cluster.MemberStatus
 	for i, m := range members {
+		if m.Holding {
+			l.confirmed = m.Addresses.Expected
+		}
 		if m.Self {
 			continue
 		}
 		if known = union(known, m.Addresses.Own); m.Alive {
-			live = union(live, m.Addresses.Own)
+			live, remembered = union(live, m.Addresses.Own), union(remembered, m.Addresses.Confirmed)
 		}
 		if m.Holding {
 			holder = &members[i]
 		}
+	}
+	if len(l.confirmed) == 0 {
+		l.inherited = union(l.inherited, remembered)
 	}
 	if holder != nil {
 		l.inherited = without(holder.Addresses.Expected, l.own)
@@ -90,7 +98,7 @@ func (l *addressList) update(members []cluster.MemberStatus, now time.Time) clus
 	// An address stops counting when it leaves the file, so that the first node to remove it does
 	// not lack it.
 	own := common(l.own, l.file)
-	return cluster.Addresses{Own: own, Expected: union(own, l.inherited), Unheld: without(elsewhere, coming)}
+	return cluster.Addresses{Own: own, Expected: union(own, l.inherited), Confirmed: common(own, l.confirmed), Unheld: without(elsewhere, coming)}
 }
 
 func without(all, some []netip.Addr) []netip.Addr {

@@ -114,6 +114,23 @@ func TestNodeThatMissedARemoval(t *testing.T) {
 	c.want("//", "b") // no reason to prefer that node
 }
 
+func TestHolderThatRestartsWithAnOldFile(t *testing.T) {
+	c := newListCluster(t, "ab")
+	c.start(0, "a")
+	c.want("b//", "b")
+}
+
+func TestRestartedHolderIgnoresARemovedAddress(t *testing.T) {
+	c := newListCluster(t, "ab")
+	c.nodes[2].down = true
+	c.reload("a", 0, 1)
+	c.want("//", "")
+	c.nodes[2].down = false // it was only cut off
+	c.want("//", "b")
+	c.start(0, "a")
+	c.want("//", "b")
+}
+
 func TestAddressRemovedByRestarts(t *testing.T) {
 	c := newListCluster(t, "ab")
 	c.start(1, "a")
