@@ -100,7 +100,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	o := d.proxyOptions(plan)
 	o.OtherNodeServes, o.FindChallenge, o.Survival = m.sharesClients, m.findChallenge, m.survivalOptions(announcer)
 	d.certificates = d.newCertificateManager(m.ordersCertificates, m.keys...)
-	d.build(o, m.mayForward, m.recordsObservations)
+	d.build(o, m.mayForward, m.followsDNS)
 	m.proxy, m.direct = d.proxy, d.direct
 	m.drains = m.newDrainer(announcer, d.managementPorts)
 	m.owner = m.newOwner(announcer)

@@ -58,10 +58,23 @@ func (m *member) commit(ctx context.Context, c state.Command, forced bool) (stat
 	return state.Result{}, err
 }
 
-// record proposes an observation. In fallback, those that act only through the state are forced.
+// record proposes an observation. A node that serves without a leader forces those that act only
+// through the state.
 func (m *member) record(ctx context.Context, c state.Command) (state.Result, error) {
+	if cluster.IsObservation(c) && m.servesLeaderless() {
+		return state.Result{}, m.node.Fallback.ForceObservation(c)
+	}
 	return m.commit(ctx, c, m.owner.Role().Fallback && cluster.IsObservation(c))
 }
+
+// servesLeaderless reports whether this node needs no lease to serve, and has no leader to follow.
+func (m *member) servesLeaderless() bool {
+	leader, _ := m.node.Leader()
+	return leader == "" && !m.owner.HasAddresses() && !m.self.Witness && m.ready() == nil
+}
+
+// followsDNS reports whether this node looks up the names of servers.
+func (m *member) followsDNS() bool { return m.recordsObservations() || m.servesLeaderless() }
 
 func (m *member) usableLevel() state.Level { return m.node.View().Level() }
 
