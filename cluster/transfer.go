@@ -94,7 +94,7 @@ func (t *Transfers) transferLeadership(ctx context.Context, c *raftCore, plan tr
 	if plan.to == c.id {
 		return nil
 	}
-	if !plan.detour {
+	if capacity, _ := t.capacityOf(plan.to); !plan.detour && (!plan.anyCapacity || capacity.IsZero()) {
 		if plan.to, err = t.chooseSuccessor(c, plan.to); err != nil {
 			return err
 		}
@@ -144,7 +144,7 @@ func (t *Transfers) ToBetterHolder(ctx context.Context, to ident.ID, why string)
 		return fmt.Errorf("transfer: %w", errNotMember)
 	}
 	term := c.raft.CurrentTerm()
-	if err := t.transferLeadership(ctx, c, transferPlan{to: to.String(), why: transport.ReasonText(why)}); err != nil {
+	if err := t.transferLeadership(ctx, c, transferPlan{to: to.String(), why: transport.ReasonText(why), anyCapacity: true}); err != nil {
 		return fmt.Errorf("transfer to %s: %w", t.label(to.String()), err)
 	}
 	t.recordCapacityMove(c, term)
@@ -157,6 +157,8 @@ type transferPlan struct {
 	why string // the reason to display; may be empty
 	// detour means that the successor need not be able to hold the addresses, see takeDetour.
 	detour bool
+	// anyCapacity means that the successor may be able to hold fewer addresses than this node.
+	anyCapacity bool
 	// raftBlocked means that the local raft waits for its disk, and can take no part.
 	raftBlocked bool
 	// needless is asked last before the lease ends, and may call the transfer off; it may be nil.

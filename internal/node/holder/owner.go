@@ -107,7 +107,7 @@ func (o *Owner) newMonitor() *reach.Monitor {
 			return o.node.Query(ctx, node.String(), reach.Query)
 		},
 		MoveCooldownEnd: o.transfers.MoveCooldownEnd, Transfer: o.yield,
-		SetImpaired: o.impairments.Source(sourceReach), StandBack: o.StandBackFor(sourceReach), Log: o.cfg.Log,
+		SetImpaired: o.impairments.Source(sourceReach), StandBack: o.StandBackFor(sourceReach), Started: time.Now(), Log: o.cfg.Log,
 	}
 }
 

@@ -3,19 +3,19 @@ package reach
 import (
 	"context"
 	"slices"
-	"time"
 
 	"pen/cluster"
 )
 
-// Joined is called before a node that has just started becomes eligible. A holder that is drained,
-// or has a lower priority, may pass the addresses to it before any periodic check has run. The node
-// then stands back until it has compared itself with that holder.
+// Joined is called before a node that has just started becomes eligible. It may be given the
+// addresses before any periodic check has run: by the next step of a rolling restart, or by a holder
+// that is drained or has a lower priority. It then stands back until it has compared itself with
+// that holder.
 func (r *Monitor) Joined() {
 	members := r.Members()
 	self := slices.IndexFunc(members, func(m cluster.MemberStatus) bool { return m.Self })
 	if self >= 0 && slices.ContainsFunc(members, func(m cluster.MemberStatus) bool {
-		return !m.Self && (m.Holding || isUnheardLeader(m)) && (m.Drained || m.Priority < members[self].Priority)
+		return !m.Self && (m.Holding || isUnheardLeader(m)) && (m.HoldingSince.Before(r.Started) || m.Drained || m.Priority < members[self].Priority)
 	}) {
 		r.StandBack("it has not tried the servers yet")
 		r.untried.Store(true)
@@ -34,7 +34,6 @@ func (r *Monitor) firstCheck(ctx context.Context) {
 		r.unreachedHere = missing
 		r.SetImpaired(noServersText(missing[0]))
 	}
-	r.holderAsked = time.Time{} // a later fault need not wait for its turn
 	r.untried.Store(false)
 	r.StandBack("")
 }

@@ -25,7 +25,7 @@ const (
 	reachQueryInterval   = 5 * time.Second        // between two queries to the other nodes
 	falseAlarmInterval   = time.Second            // between two local probes, after one found nothing wrong or was undecided
 	lateAnswerWait       = 50 * time.Millisecond  // for the other nodes, once one possible successor has answered
-	holderQueryInterval  = time.Minute            // between two queries of a standby to the holder
+	holderQueryInterval  = time.Minute            // between two queries of a standby about a service that the holder lacks too
 	networkCheckInterval = time.Minute            // between two calls of OnSeparateLink
 	newHolderGrace       = 3 * time.Second        // for the other nodes to see a new holder and report it
 	neighbourTimeout     = time.Second            // for neighbours to answer
@@ -72,7 +72,9 @@ type Monitor struct {
 	SetImpaired func(why string)
 	// StandBack is SetImpaired for a reason that is no fault.
 	StandBack func(why string)
-	Log       *slog.Logger
+	// Started is when this process began.
+	Started time.Time
+	Log     *slog.Logger
 
 	untried atomic.Bool // see Joined
 
@@ -80,6 +82,7 @@ type Monitor struct {
 	lastQuery      time.Time // when servers were last tried here
 	nextQuery      time.Time // when they may be again
 	holderAsked    time.Time // when the holder was last asked what it reaches
+	holderLacks    []string  // services that were lost here then, and not reached there either
 	linksCheckedAt time.Time // when OnSeparateLink was last asked
 	separateLink   bool      // what OnSeparateLink said
 	holdingSince   time.Time // since when this node holds the address; zero: it does not
@@ -151,7 +154,7 @@ func (r *Monitor) checkAsStandby(ctx context.Context) {
 	r.setKeepReason("")
 	r.holdingSince, r.missedSince = time.Time{}, time.Time{}
 	r.Neighbours.SetTasks(vip.ProbeTasks{WatchHolder: r.separateLink})
-	if !r.shouldTry() {
+	if !r.hasUnexplainedLoss() && !r.isolated && len(r.unreachedHere) == 0 || !r.shouldTry() {
 		return
 	}
 	if r.isolated = r.isolated && !r.Neighbours.HolderAnswers(); r.isolated {
@@ -163,7 +166,7 @@ func (r *Monitor) checkAsStandby(ctx context.Context) {
 			return
 		}
 		r.unreachedHere = slices.DeleteFunc(r.unreachedHere, func(s string) bool { return !slices.Contains(found.Unreached, s) })
-	} else if r.Probe.anyLost() {
+	} else if r.hasUnexplainedLoss() {
 		r.unreachedHere = r.compareWithHolder(ctx)
 	}
 	why := ""
@@ -173,12 +176,22 @@ func (r *Monitor) checkAsStandby(ctx context.Context) {
 	r.SetImpaired(why)
 }
 
+// hasUnexplainedLoss reports whether all servers of a service have failed here, and the holder has
+// not said lately that it does not reach them either.
+func (r *Monitor) hasUnexplainedLoss() bool {
+	lost := r.Probe.lostServices()
+	r.holderLacks = slices.DeleteFunc(r.holderLacks, func(s string) bool {
+		return !slices.Contains(lost, s) || time.Since(r.holderAsked) >= holderQueryInterval
+	})
+	return len(lost) > len(r.holderLacks)
+}
+
 // compareWithHolder returns the services that the holder reaches and this node does not, so that a
 // standby knows before a failover whether it could take over.
 func (r *Monitor) compareWithHolder(ctx context.Context) []string {
 	members := r.Members()
 	i := slices.IndexFunc(members, func(m cluster.MemberStatus) bool { return m.Holding && !m.Self })
-	if i < 0 || !r.holderAsked.IsZero() && time.Since(r.holderAsked) < holderQueryInterval {
+	if i < 0 {
 		return nil
 	}
 	r.holderAsked = time.Now()
@@ -186,6 +199,7 @@ func (r *Monitor) compareWithHolder(ctx context.Context) []string {
 	if err != nil {
 		return nil
 	}
+	r.holderLacks = slices.DeleteFunc(r.Probe.lostServices(), func(s string) bool { return slices.Contains(said.Reached, s) })
 	return r.Probe.probeAll(ctx, maxProbeTimeout, false).missing(said)
 }
 
@@ -282,9 +296,9 @@ func (r *Monitor) ownReachability(ctx context.Context, failed []string, isolated
 	return h
 }
 
-// queryPeers queries, in parallel, all nodes that could hold as many addresses. A node that does
-// not answer, or is too old for the query, counts as reaching nothing. Once a possible successor
-// has answered, the others get only lateAnswerWait.
+// queryPeers queries, in parallel, all nodes that could hold as many addresses, or any address if
+// this one serves nothing. A node that does not answer, or is too old for the query, counts as
+// reaching nothing. Once a possible successor has answered, the others get only lateAnswerWait.
 func (r *Monitor) queryPeers(ctx context.Context, mine holderReachability) (all []peerReachability) {
 	ctx, cancel := context.WithCancel(ctx)
 	members := r.Members()
@@ -295,8 +309,8 @@ func (r *Monitor) queryPeers(ctx context.Context, mine holderReachability) (all 
 	defer cancel()
 	asked := 0
 	for _, m := range members {
-		as := m.Eligible || self >= 0 && !members[self].Eligible && m.Capacity >= max(members[self].Capacity, 1)
-		if m.Self || !as {
+		as := m.Eligible || m.Capacity > 0 && mine.servesNothing() || self >= 0 && !members[self].Eligible && m.Capacity >= max(members[self].Capacity, 1)
+		if m.Self || m.Drained || !as {
 			continue
 		}
 		asked++

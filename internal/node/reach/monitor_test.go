@@ -281,7 +281,7 @@ func TestStandbyWithoutServers(t *testing.T) {
 			m.lost = append(m.lost, "web")
 			m.answers = func(string) bool { return false }
 		})
-		if got := why(holderQueryInterval + 2*reachQueryInterval); got != "reaches no server of service web" {
+		if got := why(2 * reachQueryInterval); got != "reaches no server of service web" {
 			t.Errorf("impaired because %q", got)
 		}
 		m.set(func() { m.answers = func(at string) bool { return at == "10.0.0.1" } })

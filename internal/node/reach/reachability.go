@@ -59,8 +59,12 @@ type peerReachability struct {
 	reachability
 }
 
-// outranks reports whether a reaches more services than b, or as many with a better priority.
+// outranks reports whether a reaches more services than b, or as many and is eligible or has a
+// better priority.
 func (a *peerReachability) outranks(b *peerReachability) bool {
+	if len(a.Reached) == len(b.Reached) && a.Eligible != b.Eligible {
+		return a.Eligible
+	}
 	return cmp.Or(cmp.Compare(len(a.Reached), len(b.Reached)), cmp.Compare(a.Priority, b.Priority)) > 0
 }
 

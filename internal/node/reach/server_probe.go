@@ -199,10 +199,13 @@ func (p *Probe) isLost(s *state.Service) (lost bool) {
 	return lost
 }
 
-// anyLost reports whether there is a service that this node could try, of which no server has
-// passed its last check.
-func (p *Probe) anyLost() bool {
-	return slices.ContainsFunc(p.view().Services, func(s *state.Service) bool {
-		return hasServers(s) && canProbe(s) && p.isLost(s)
-	})
+// lostServices returns the services that this node could try, of which no server has passed its
+// last check.
+func (p *Probe) lostServices() (names []string) {
+	for _, s := range p.view().Services {
+		if hasServers(s) && canProbe(s) && p.isLost(s) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
 }
