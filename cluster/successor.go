@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"pen/cluster/internal/election"
@@ -149,6 +150,13 @@ func (w successorWait) run(ctx context.Context, best election.Candidate) string 
 		}
 	}
 	return ""
+}
+
+// succeedsHolder reports whether this node leads by a transfer from the last holder, and has not
+// held the addresses since.
+func (t *Transfers) succeedsHolder() bool {
+	own := t.leaders.record.load().own
+	return strings.HasPrefix(own.Reason, ChangeTransfer) && own.Term == t.self.status.load().lastHeld.Term+1
 }
 
 // HasSuccessor reports whether another node leads in a term after the given one. It also works

@@ -46,10 +46,11 @@ func (t *Transfers) returnsTo(p peer) bool {
 }
 
 // TakesBack reports whether this node should take the addresses although it is drained: it was
-// their last holder, and the provider refuses the nodes that were to relieve it.
+// their last holder, and the provider refuses the nodes that were to relieve it. Or it was drained
+// while they were on their way to it, and so is their holder in all but name.
 func (t *Transfers) TakesBack() bool {
 	c := t.core.Load()
-	return c != nil && t.isUnrelieved(c) && !t.HasBetterHolder()
+	return c != nil && (t.isUnrelieved(c) || t.succeedsHolder()) && !t.HasBetterHolder()
 }
 
 func (t *Transfers) isUnrelieved(c *raftCore) bool {
