@@ -1,16 +1,21 @@
 package cluster
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // With `preempt` the leader gives the addresses back to a node with a better priority, once that
 // node has been ready for the configured delay. applyPolicy makes the transfer.
 
 // shouldPreempt reports whether the addresses are due to move to the node with this id. It is ready
-// if it outranks this leader, and is eligible, trusted, caught up and connected.
+// if it outranks this leader, and is eligible, trusted, caught up and connected. It must also hear
+// every draining node, whose connections would otherwise be lost.
 func (t *Transfers) shouldPreempt(c *raftCore, id string) bool {
 	p := t.peers.get(id)
 	ready := p.heard() && p.rank().Compare(c.elector.OwnRank()) < 0 && !p.eligibleSince.IsZero() && p.Standing == Trusted &&
-		p.Applied+learnerLag >= c.raft.LastIndex() && c.peers.connected(id)
+		p.Applied+learnerLag >= c.raft.LastIndex() && c.peers.connected(id) &&
+		!t.peers.anyAlive(func(o peer) bool { return o.Connections.Draining && slices.Contains(p.Unheard, o.hello.Node) })
 	return t.policy.preempt.elapsed(time.Now(), preemptor{id, p.eligibleSince, ready}, t.peerList.Load().preempt)
 }
 
