@@ -55,6 +55,8 @@ func (s *clusterStatus) idleSurvivor() warning {
 		state, fix = "this node is drained and does not take it", fmt.Sprintf("`cluster undrain %s` works without the other node", s.nameOf(self))
 	case s.unmet != nil:
 		state, fix = "this node cannot hold it: "+s.unmet.Error(), "fix that first"
+	case s.impaired != "" && !s.KnowsSettings:
+		state, fix = "this node cannot hold it: "+s.impaired, "fix that first"
 	case self.Capacity == 0 && s.KnowsSettings:
 		state, fix = "this node cannot hold it: "+cmp.Or(self.Why, "unknown"), "fix that first"
 	}

@@ -44,6 +44,7 @@ type clusterStatus struct {
 
 	unmet     error  // a fault of this node, which its row hides while it lacks the settings
 	onePasses bool   // `track_expect one`
+	impaired  string // see holder.Readiness
 	keyFile   string // of `cluster_key`
 	unit      string // of systemd
 	peers     []config.Peer
@@ -74,7 +75,7 @@ type vipStatus struct {
 func (h *Handler) clusterStatus() *clusterStatus {
 	v, self := h.State.View(), h.selfStatus()
 	s := &clusterStatus{Now: time.Now(), NodeStatus: h.node.Status(), Services: len(v.Services), KnowsSettings: self.Role.KnowsSettings(), Fallback: self.Fallback, Anycast: self.Anycast}
-	s.anycast, s.unmet = len(h.Local().Anycast) > 0, self.Readiness.UnmetByFault()
+	s.anycast, s.unmet, s.impaired = len(h.Local().Anycast) > 0, self.Readiness.UnmetByFault(), self.Impaired
 	for _, service := range v.Services {
 		s.Clients += service.Clients().Len()
 	}
