@@ -125,7 +125,7 @@ func (n *Node) doAsLeader(ctx context.Context, c *raftCore, q forwardedRequest) 
 		return err
 	}
 	if q.Restart {
-		return n.permitRestart(c, who)
+		return n.permitRestart(ctx, c, who)
 	}
 	return n.members.remove(ctx, c, who, transport.Sanitize(q.By), q.Force)
 }

@@ -61,7 +61,9 @@ type MemberStatus struct {
 	MoveObstacle string `json:"move_obstacle,omitempty"`
 	// Announcing says that it attracts traffic for the anycast addresses, drained or not.
 	Announcing bool `json:"announcing,omitempty"`
-	// Impaired says that it could hold addresses, but leaves them to any healthy node.
+	// FailedServices is that of its HolderStatus.
+	FailedServices int `json:"-"`
+	// Impaired says that it could hold or announce addresses, but leaves them to any healthy node.
 	Impaired bool `json:"-"`
 	// Unheard are the voters that it does not hear.
 	Unheard []ID `json:"-"`
@@ -153,8 +155,8 @@ func (m *MemberStatus) setHolding(p peer) {
 	m.Addresses = p.Addresses
 	m.Unreplicated, m.UnreplicatedAge = h.Unreplicated, h.UnreplicatedAge
 	if m.Alive {
-		m.Missing, m.Capacity = h.Missing, max(p.Capacity, 0)
-		m.Announcing, m.Impaired, m.Unheard, m.AliveSince = p.Why == Anycasts, p.LastResort, p.Unheard, p.aliveSince
+		m.Missing, m.FailedServices, m.Capacity = h.Missing, h.FailedServices, max(p.Capacity, 0)
+		m.Announcing, m.Impaired, m.Unheard, m.AliveSince = p.Why == Anycasts, p.LastResort || p.Impaired, p.Unheard, p.aliveSince
 		m.Draining, m.ConnectionsLeft, m.MoveObstacle = p.Connections.Draining, p.Connections.Left, p.Connections.Obstacle
 	}
 }

@@ -39,6 +39,7 @@ type nodeReport struct {
 	// Timing supersedes the heartbeat timeout in its hello; nil: an older version.
 	Timing *election.Timing `json:"timing,omitempty"`
 
+	Impaired  bool     `json:"impaired,omitempty"` // Why is an impairment; unlike LastResort, also with anycast
 	Standing  Standing `json:"standing,omitempty"`
 	LastHeld  tenure   `json:"last_held,omitzero"`
 	Unheard   []ID     `json:"unheard,omitempty"`   // see peerTable.survey
@@ -61,6 +62,8 @@ type HolderStatus struct {
 	// Missing names an interface on which this standby hears other nodes but not the holder; empty:
 	// none.
 	Missing string
+	// FailedServices counts the services whose servers have all failed on this anycast node.
+	FailedServices int
 }
 
 // holderStatusJSON is HolderStatus on the wire: clocks differ, so times are ages.
@@ -70,6 +73,7 @@ type holderStatusJSON struct {
 	Unreplicated   int64  `json:"unreplicated,omitempty"`
 	UnreplicatedMS int64  `json:"unreplicated_ms,omitempty"`
 	Missing        string `json:"missing,omitempty"`
+	FailedServices int    `json:"failed_services,omitempty"`
 }
 
 func (h HolderStatus) pack(now time.Time) *holderStatusJSON {
@@ -77,6 +81,7 @@ func (h HolderStatus) pack(now time.Time) *holderStatusJSON {
 		return nil
 	}
 	o := &holderStatusJSON{Holding: h.Holding, Unreplicated: int64(h.Unreplicated), UnreplicatedMS: h.UnreplicatedAge.Milliseconds(), Missing: transport.ReasonText(h.Missing)}
+	o.FailedServices = h.FailedServices
 	if !h.Since.IsZero() {
 		o.SinceMS = max(now.Sub(h.Since).Milliseconds(), 1)
 	}
@@ -89,6 +94,7 @@ func (h *holderStatusJSON) unpack(at time.Time) HolderStatus {
 		return HolderStatus{}
 	}
 	o := HolderStatus{Holding: h.Holding, Unreplicated: int(min(max(h.Unreplicated, 0), 1<<31-1)), UnreplicatedAge: election.AgeOf(h.UnreplicatedMS), Missing: transport.ReasonText(h.Missing)}
+	o.FailedServices = h.FailedServices
 	if h.SinceMS > 0 {
 		o.Since = at.Add(-election.AgeOf(h.SinceMS))
 	}
@@ -137,6 +143,7 @@ func (r *reporter) build() nodeReport {
 	c, why, diskStuck := r.self.offeredCapacity(own, now)
 	o.Eligible, o.Capacity, o.Why, o.DiskStuck = c.All, c.Addresses, transport.ReasonText(why), diskStuck
 	o.LastResort, o.Standing, o.LastHeld = r.self.isLastResort(own, now), own.standing, own.lastHeld
+	o.Impaired = own.impaired != "" && why == own.impaired
 	k := r.core.Load()
 	if k == nil {
 		return o

@@ -40,8 +40,14 @@ func (n *Node) RequestRestartPermit(ctx context.Context) error {
 }
 
 // permitRestart is the leader's side of RequestRestartPermit.
-func (n *Node) permitRestart(c *raftCore, who ident.ID) (err error) {
+func (n *Node) permitRestart(ctx context.Context, c *raftCore, who ident.ID) (err error) {
+	if err := n.AwaitReports(ctx); err != nil {
+		return fmt.Errorf("wait for the reports of the other nodes: %w", err)
+	}
 	s := n.Status()
+	if s.Leader != c.id {
+		return errNotLeading
+	}
 	if why := restartObstacle(s, who); why != "" {
 		return errors.New(why)
 	}
@@ -86,6 +92,8 @@ func restartObstacle(s NodeStatus, who ident.ID) string {
 		return strings.Join(all, ", ")
 	case asker.Announcing && !s.AnnouncesWithout(who):
 		return "no other node announces the anycast addresses"
+	case asker.Announcing && len(s.Relievers(&asker)) == 0:
+		return "the other nodes that announce reach fewer servers"
 	case s.Voters > 1 && s.NeedsVote(who):
 		return "without this node there is no quorum, and no node would hold the addresses"
 	}

@@ -79,6 +79,8 @@ func TestRestartObstacles(t *testing.T) {
 		{"the others are cut off from each other", members{holder, ready, {Eligible: true, Unheard: []ID{{2}}}}, "c does not hear b"},
 		{"one of two that announce", members{announcing, announcing, failing}, ""},
 		{"the last that announces", members{announcing, {Drained: true}, failing}, "no other node announces the anycast addresses"},
+		{"the last that reaches the servers", members{announcing, {Announcing: true, FailedServices: 1}}, "the other nodes that announce reach fewer servers"},
+		{"none reaches the servers", members{{Announcing: true, FailedServices: 1}, {Announcing: true, FailedServices: 1}}, ""},
 		{"a pair with fallback", members{ready, {Eligible: true, Holding: true, FallbackEnabled: true}}, ""},
 		{"a pair without", members{ready, holder}, "without this node there is no quorum, and no node would hold the addresses"},
 	} {

@@ -70,6 +70,14 @@ func (s NodeStatus) AnnouncesWithout(id ID) bool {
 	return slices.ContainsFunc(s.Members, func(m MemberStatus) bool { return m.ID != id && m.Announcing && !m.Drained })
 }
 
+// Relievers returns the members that could take over the anycast traffic of m: they announce, are
+// not drained, and have working servers for as many services.
+func (s NodeStatus) Relievers(m *MemberStatus) []MemberStatus {
+	return slices.DeleteFunc(slices.Clone(s.Members), func(o MemberStatus) bool {
+		return o.ID == m.ID || !o.Announcing || o.Drained || o.FailedServices > m.FailedServices
+	})
+}
+
 // LacksThirdVoter reports whether only two of three or more listed peers vote. protected says that
 // both still have fallback enabled.
 func (s NodeStatus) LacksThirdVoter() (lacks, protected bool) {

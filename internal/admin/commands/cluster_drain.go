@@ -88,6 +88,8 @@ func (s *clusterStatus) stillNeeded(m *cluster.MemberStatus, load nodeLoad, hasH
 		return facts.DrainingText(load.Left)
 	case s.anycast && !s.AnnouncesWithout(m.ID):
 		return "no other node is known to announce the addresses"
+	case m.Announcing && len(s.Relievers(m)) == 0:
+		return "the other nodes that announce reach fewer servers"
 	case m.Announcing:
 		return "it announces the addresses"
 	case load.Left > 0:
@@ -100,8 +102,18 @@ func (s *clusterStatus) stillNeeded(m *cluster.MemberStatus, load nodeLoad, hasH
 		return "no other node is known to hold the addresses"
 	case s.NeedsVote(m.ID):
 		return "without it there is no quorum, and no node would hold the addresses"
+	case m.Alive && s.withDrainedOff().NeedsVote(m.ID):
+		return "the quorum would depend on another drained node, which may be switched off too; undrain the one that stays"
 	}
 	return ""
+}
+
+// withDrainedOff returns the status as if all drained nodes but the holder had been switched off.
+// Each of them may already have been told that it can be.
+func (s *clusterStatus) withDrainedOff() cluster.NodeStatus {
+	after := s.NodeStatus
+	after.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m cluster.MemberStatus) bool { return m.Drained && !m.Holding })
+	return after
 }
 
 // runsWithout reports whether a node other than m is alive and no witness.

@@ -91,7 +91,7 @@ func (o *Owner) anycastObstacle(r Readiness) string {
 	}
 	if !o.isDrained() {
 		o.anycast.reliefSince = time.Time{}
-	} else if o.anycast.isWithdrawn() || o.anycast.isRelieved(o.node.Status().Members) {
+	} else if o.anycast.isWithdrawn() || o.anycast.isRelieved(o.node.Status()) {
 		return whyDrained
 	}
 	return o.impairments.reason(SourceDoctor)
@@ -99,10 +99,11 @@ func (o *Owner) anycastObstacle(r Readiness) string {
 
 // isRelieved reports whether a drained node may withdraw: another has announced for as long as the
 // router needs, and has reported since. An earlier report may be the last of a dead node.
-func (a *anycast) isRelieved(members []cluster.MemberStatus) bool {
+func (a *anycast) isRelieved(s cluster.NodeStatus) bool {
+	self, _ := s.Find(s.Self.String()) // the zero value will do for a node that is no member
 	var heard time.Time
-	for i := range members {
-		if m := &members[i]; m.Announcing && !m.Drained && m.Heard.After(heard) {
+	for _, m := range s.Relievers(&self) {
+		if m.Heard.After(heard) {
 			heard = m.Heard
 		}
 	}

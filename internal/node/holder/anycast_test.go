@@ -45,14 +45,16 @@ func TestDrainedAnycastNodeWaitsForALiveAnnouncer(t *testing.T) {
 			{"withdrawn", cluster.MemberStatus{}, true, false},
 			{"drained too", cluster.MemberStatus{Announcing: true, Drained: true}, true, false},
 			{"has just died", cluster.MemberStatus{Announcing: true, Heard: time.Now()}, false, false},
+			{"has lost its servers", cluster.MemberStatus{Announcing: true, FailedServices: 1}, true, false},
 			{"announces", cluster.MemberStatus{Announcing: true}, true, true},
 		} {
+			c.other.ID = cluster.ID{1}
 			a, got := anycast{announcer: inert{}}, false
 			for range 2 {
 				if time.Sleep(reportEvery); c.reports {
 					c.other.Heard = time.Now()
 				}
-				got = a.isRelieved([]cluster.MemberStatus{c.other})
+				got = a.isRelieved(cluster.NodeStatus{Members: []cluster.MemberStatus{c.other}})
 			}
 			if got != c.want {
 				t.Errorf("%s: relieved %v, want %v", c.name, got, c.want)

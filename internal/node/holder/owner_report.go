@@ -190,6 +190,9 @@ func (o *Owner) holderStatus() cluster.HolderStatus {
 	case !r.Holds():
 		h.Missing = o.monitor.Neighbours.HolderMissing()
 	}
+	if o.anycast != nil {
+		h.FailedServices = len(o.cfg.Traffic.FailedServices())
+	}
 	for _, s := range o.node.View().Services {
 		clients, age := o.cfg.Traffic.ReplicationBacklog(s.Name)
 		h.Unreplicated += clients
