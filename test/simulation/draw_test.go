@@ -56,6 +56,14 @@ var (
 		{oneServes, "add-vip all", "transfer-to standby"},
 		{anySite, "timing-vm NODE", "timing-wan all"},
 	}
+	// A quarter of the histories get one more round. It is drawn last, so a new theme here leaves the
+	// earlier rounds of each seed as they are.
+	lastRounds = []theme{
+		{"anycast", "lose-servers NODE; rest; switch-off any, lose-servers NODE; rest; upgrade all", ""},
+		{oneServes, "lose-servers standby; rest; upgrade standby; PAUSE; transfer holder", ""},
+		{oneServes, "timing-lan NODE; PAUSE; transfer holder", ""},
+		{"trio witness", "drain n3; drain NODE; PAUSE; switch-off-drained, switch-off NODE; upgrade all", ""},
+	}
 )
 
 // draw returns the script of a seed.
@@ -77,6 +85,9 @@ func draw(seed uint64) script {
 	mixed := slices.Concat([]theme{power}, some(faults, 2), some(faultsOfFeatures, len(faultsOfFeatures)), planned[:1])
 	lines := script{"site " + strings.Join(features, " ")}
 	drawn := map[theme]bool{}
+	expand := func(choices string) []string {
+		return strings.Split(strings.NewReplacer("NODE", pick(nodes), "PAUSE", pick(pauses)).Replace(pick(choices)), "; ")
+	}
 	for range 3 {
 		themes, n := mixed, 1+r.IntN(5)
 		if r.IntN(3) == 0 {
@@ -89,10 +100,12 @@ func draw(seed uint64) script {
 				choices += ", " + t.later
 			}
 			drawn[t] = true
-			text := strings.NewReplacer("NODE", pick(nodes), "PAUSE", pick(pauses)).Replace(pick(choices))
-			lines = slices.Concat(lines, strings.Split(text, "; "), script{pick(pauses)})
+			lines = slices.Concat(lines, expand(choices), script{pick(pauses)})
 		}
 		lines[len(lines)-1] = "rest"
+	}
+	if r.IntN(4) == 0 {
+		lines = slices.Concat(lines, expand(some(lastRounds, 1)[0].choices), script{"rest"})
 	}
 	return slices.DeleteFunc(lines, func(line string) bool { return line == "" })
 }

@@ -61,6 +61,12 @@ func (s *site) judgeAnswers() {
 	}
 }
 
+// judgeEvent notices the outages that are too short for watchClients.
+func (s *site) judgeEvent(event string) {
+	outage := strings.Contains(event, "lease lost") || strings.Contains(event, `transferring the address reason="reaches no server`)
+	s.demand(plannedIsSafe, !s.protected || !outage, "%s", event)
+}
+
 // watchClients demands that planned steps leave no gap that a client's retransmission does not
 // bridge. It never returns.
 func (s *site) watchClients() {
@@ -113,6 +119,9 @@ func (s *site) rest() {
 func (s *site) endRest() {
 	s.dropBroken()
 	s.openSessions()
+	for _, m := range s.all((*machine).runs) {
+		m.knowsHeld = slices.ContainsFunc(s.entries(virtual[1]), func(h *machine) bool { return h == m || h.hears(m) })
+	}
 	s.atRest, s.protected = true, s.isServed(virtual[0])
 }
 
@@ -121,7 +130,7 @@ func (s *site) endRest() {
 func (s *site) settle() time.Time {
 	const (
 		silence  = 5 * time.Second
-		noticing = 12 * time.Second // standbys test the servers every ten
+		noticing = 14 * time.Second // standbys test the servers every ten, and then ask the holder
 	)
 	began, deadline := time.Now(), s.deadline()
 	s.eventually(served, deadline, s.unserved)
@@ -151,7 +160,7 @@ func (s *site) unentitled() string {
 
 func (s *site) unserved() string {
 	for _, a := range virtual {
-		if able := s.all(func(m *machine) bool { return m.couldServe(a) }); len(able) > 0 && !s.isStuck() && !s.isServed(a) {
+		if able := s.all(func(m *machine) bool { return m.couldServe(a) && m.expects(a) }); len(able) > 0 && !s.isStuck() && !s.isServed(a) {
 			return fmt.Sprintf("%s is not served, although %v could", a, able)
 		}
 	}
@@ -178,7 +187,7 @@ func (s *site) repeatReloads() bool {
 
 func (s *site) wrongServer() string {
 	for _, m := range s.entries(virtual[0]) {
-		if !m.isSound() || !m.hasQuorum() && s.is("anycast") { // "with the settings that it knows"
+		if !m.isSound() {
 			continue
 		}
 		got, want := s.serverThrough(m, virtual[0]), s.servers.addr(s.servers.primary)
@@ -197,7 +206,7 @@ func (s *site) wrongServer() string {
 
 func (s *site) missingCertificate() string {
 	for _, m := range s.entries(virtual[0]) {
-		if s.is("acme") && s.ca.failing == "" && m.isSound() && (m.hasQuorum() || !s.is("anycast")) && !s.hasCertificate(m) {
+		if s.is("acme") && s.ca.failing == "" && m.isSound() && (!s.is("anycast") || m.hearsLeader()) && !s.hasCertificate(m) {
 			return m.name + " has no valid certificate"
 		}
 	}
@@ -213,7 +222,7 @@ func (s *site) judgeSessions() {
 
 // waitingUpgrade also ends the drains, for which an upgrade may wait an hour.
 func (s *site) waitingUpgrade() string {
-	if !s.isWhole() || !s.canSpareAVote() {
+	if !s.isWhole() || !s.canSpareAVote() || s.any((*machine).isPartlyEligible) {
 		return ""
 	}
 	for _, m := range s.machines {
@@ -272,13 +281,14 @@ func (s *site) wrongSettings() string {
 }
 
 // unreported demands a problem on every node if clients are not served, or would not be after the
-// holder's failure. monitoring.md excepts drained nodes, replicas, and a route that all nodes lack.
+// holder's failure. The manual excepts drained nodes, replicas, and a route that all nodes lack.
 // A standby tries its token only hourly.
 func (s *site) unreported() string {
 	hasSpare := s.any(func(m *machine) bool { return m.answers() && m.hasSuccessor() })
 	excused := s.is("track-one") || s.any(func(m *machine) bool { return m.drained != no || m.noToken })
 	noRoutes := s.any(func(m *machine) bool { return m.answers() && m.noRoute })
-	if s.isWhole() && (s.isServed(virtual[0]) && (hasSpare || excused) || noRoutes) {
+	unheld := len(s.entries(virtual[1])) == 0 && s.any(func(m *machine) bool { return m.couldServe(virtual[1]) })
+	if s.isWhole() && !unheld && (s.isServed(virtual[0]) && (hasSpare || excused) || noRoutes) {
 		return ""
 	}
 	for _, m := range s.all((*machine).runs) {
@@ -309,6 +319,10 @@ func (s *site) followAdvice() bool {
 		return false
 	}
 	takeover := advice[1] == "cluster takeover"
+	// A standby tries the provider only hourly, so it may not know yet.
+	if takeover && s.is("exec") && (m.noToken || m.isolated) && s.providerFailed[m].Before(m.started) {
+		return false
+	}
 	m.ordered = m.ordered || takeover
 	reply, ok := m.do(advice[1])
 	s.demand(adviceWorks, ok && (!takeover || m.answers()), "%s recommends %s, and replies: %s", m, advice[1], reply)

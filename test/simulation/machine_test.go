@@ -43,6 +43,7 @@ type process struct {
 	first, loaded file // at its start, and since its last reload
 
 	lastPass                     time.Time // of its tracked check
+	knowsHeld                    bool      // it has seen a holder with both addresses
 	notified                     string
 	stopping, upgrading, ordered bool // by SIGTERM, `upgrade` and `cluster takeover`
 }
@@ -96,6 +97,9 @@ func newProcess(k *stack) *process {
 	return &process{kernel: &kernel{stack: k, forwards: map[inet.Flow]forward{}}, started: time.Now(), first: f, loaded: f}
 }
 
+// exitTime is how long a process takes to exit, or to become the new program.
+const exitTime = 300 * time.Millisecond
+
 // start switches the machine on, and returns when pen serves.
 func (m *machine) start() {
 	s := m.site
@@ -105,6 +109,9 @@ func (m *machine) start() {
 	p := newProcess(s.newStack(m, m.addr))
 	ctx, terminate := context.WithCancel(program.WithRunner(context.Background(), p.runProgram))
 	m.process, m.off, p.terminate = p, false, terminate
+	for _, o := range s.machines {
+		o.knowsHeld = o.knowsHeld && o.hears(m) // or m may hold before it is told
+	}
 	serves, restarts := make(chan struct{}), false
 	host := daemon.Host{
 		Name: m.name, Cluster: p.stack, Traffic: p.stack, CA: p, Kernel: p.configure,
@@ -115,7 +122,8 @@ func (m *machine) start() {
 	go func() {
 		err := daemon.Run(ctx, daemon.Config{Line: line, Version: "simulated", Stdout: io.Discard, Stderr: p, Host: host})
 		defer s.lock()()
-		if p.dead {
+		p.handle = nil
+		if s.sleep(exitTime); p.dead {
 			return
 		}
 		s.demand(runs, err == nil && (restarts || p.stopping), "%s exits: %v", m, err)

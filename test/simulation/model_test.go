@@ -39,9 +39,9 @@ type change struct {
 var heartbeatTimeouts = map[string]time.Duration{"fast": time.Second / 10, "lan": time.Second / 5, "vm": time.Second / 2, "wan": time.Second}
 
 const (
-	trackBound = 5*time.Second + time.Second // track.md, "The bound", with the longest timing
+	trackBound = 5*time.Second + time.Second // reference.md, "Time to release the address", with the longest timing
 	lonelyWait = 30 * time.Second            // of a node that starts alone
-	reunion    = 5 * time.Second             // for a pair to hear each other again
+	reunion    = 2 * time.Second             // for a pair to hear each other again
 	// reaction covers an election, `resolve`, the servers' checks and a standby's tests of them.
 	reaction = 25 * time.Second
 	// longestPause is that between two moves for a fault, and between checks of a failed provider.
@@ -94,6 +94,9 @@ func (m *machine) fallsBack() bool {
 
 // canSpareAVote reports whether a whole cluster goes on without one of its nodes.
 func (s *site) canSpareAVote() bool {
+	if s.any(func(m *machine) bool { return m.loaded.peers == 3 }) && !s.machines[2].runs() {
+		return false // a listed node is down
+	}
 	return s.is("anycast") || s.machines[2].hasQuorum() || s.machines[0].fallsBack() && s.machines[1].fallsBack()
 }
 
@@ -110,8 +113,22 @@ func (m *machine) couldServe(a netip.Addr) bool {
 	return m.isEligible() && m.isSound() && m.has(a) && (m.site.is("anycast") || m.fallsBack() || m.hasQuorum())
 }
 
-// isStuck reports whether the holder stays despite a fault, as cluster.md says under "When something
-// fails": without its servers if a service has `source`, and without its route if it hears no better node.
+// expects reports whether m knows a to be "one of the holder's addresses". Any other may stem from
+// an old file, and is only reported as unheld.
+func (m *machine) expects(a netip.Addr) bool { return a == virtual[0] || m.knowsHeld || m.answers() }
+
+// isPartlyEligible reports whether m lacks an address that is held.
+func (m *machine) isPartlyEligible() bool {
+	return m.runs() && !m.isWitness() && !m.has(virtual[1]) && len(m.site.entries(virtual[1])) > 0
+}
+
+// hearsLeader reports whether m gets the cluster's changes. Beside a cut, that depends on who leads.
+func (m *machine) hearsLeader() bool {
+	return m.hasQuorum() && (len(m.cutFrom) == 0 || m.status().Leader != "")
+}
+
+// isStuck reports whether the holder stays despite a fault, as reference.md says under "Choice of the
+// holder": without its servers if a service has `source`, and without its route if it hears no better node.
 func (s *site) isStuck() bool {
 	return s.any(func(m *machine) bool {
 		return m.answers() && (m.noServers && s.is("survive") || m.noRoute && !m.hasSuccessor())
@@ -127,7 +144,7 @@ func (m *machine) hasSuccessor() bool {
 func (s *site) deadline() time.Time {
 	var wait time.Duration
 	for _, m := range s.all((*machine).runs) {
-		if !m.hasQuorum() {
+		if !m.hasQuorum() || s.any(func(o *machine) bool { return o.runs() && o.stopping }) {
 			wait = max(wait, lonelyWait-time.Since(m.started))
 		}
 		if at, failed := s.providerFailed[m]; failed && m.isSound() {
@@ -143,6 +160,7 @@ func (s *site) deadline() time.Time {
 // status is a part of `cluster json`.
 type status struct {
 	Quorum, Settled bool
+	Leader          string
 	Voters          int
 	UpgradeWaits    string `json:"upgrade_waits"`
 	Survival        struct {

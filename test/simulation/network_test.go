@@ -268,6 +268,10 @@ func (c *socket) CloseWrite() error {
 
 func (c *socket) SetDeadline(t time.Time) error {
 	defer c.site.lock()()
+	// The proxy waits for a closing listener's backlog under a mutex, which would stop virtual time.
+	if isListener := !c.datagrams && !c.remote.IsValid(); isListener && !t.IsZero() {
+		t = time.Now()
+	}
 	c.deadline = t
 	c.changed.Broadcast()
 	return nil

@@ -43,6 +43,7 @@ const (
 type result struct {
 	Outcome, Detail string
 	Reached         map[string]int // how often each step has met each role
+	trace           string         // a race may not show again
 	Virtual, cpu    time.Duration
 }
 
@@ -58,7 +59,7 @@ func (s script) run() (r result) {
 	must(err)
 	defer os.RemoveAll(dir)
 	var log bytes.Buffer
-	cmd := exec.Command("/proc/self/exe", "-test.run=^TestHistory$", fmt.Sprint("-trace-history=", *tracing))
+	cmd := exec.Command("/proc/self/exe", "-test.run=^TestHistory$")
 	cmd.Env = append(os.Environ(), dirVariable+"="+dir, "GOMAXPROCS=1", "GOGC=200", "GODEBUG=tlsmlkem=0", "NOTIFY_SOCKET=", "JOURNAL_STREAM=")
 	if cmd.Stdin, cmd.Stderr = strings.NewReader(s.String()), &log; *tracing {
 		cmd.Stderr = os.Stdout
@@ -67,6 +68,7 @@ func (s script) run() (r result) {
 	if err != nil || json.Unmarshal(out, &r) != nil {
 		return result{Outcome: crashed, Detail: fmt.Sprintf("%v\n%s%s", err, out, &log)}
 	}
+	r.trace = log.String()
 	r.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	return r
 }

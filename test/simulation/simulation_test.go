@@ -24,7 +24,7 @@ var (
 	duration  = flag.Duration("for", 0, "play seeds for this long instead")
 	scripts   = flag.String("scripts", "testdata/*.txt", "the scripts to play")
 	shrinking = flag.Bool("shrink", true, "shrink the script of a failure")
-	tracing   = flag.Bool("trace-history", false, "print the steps, replies and logs")
+	tracing   = flag.Bool("trace-history", false, "print the steps, replies and logs of passing histories too")
 )
 
 func needBubble(t *testing.T) {
@@ -46,7 +46,7 @@ func TestScripts(t *testing.T) {
 			text, err := os.ReadFile(file)
 			must(err)
 			if r := parse(string(text)).run(); r.Outcome != passed {
-				t.Errorf("%s: %s", r.Outcome, r.Detail)
+				t.Errorf("\n%s%s: %s", r.trace, r.Outcome, r.Detail)
 			}
 		})
 	}
@@ -88,7 +88,7 @@ func playSeed(t *testing.T, seed uint64) result {
 		if *shrinking && !*tracing && r.Outcome != stalled {
 			s, shown = s.shrink(r)
 		}
-		t.Errorf("\n# seed %d, %s: %s\n%s", seed, shown.Outcome, shown.Detail, s)
+		t.Errorf("\n%s# seed %d, %s: %s\n%s", shown.trace, seed, shown.Outcome, shown.Detail, s)
 	}
 	return r
 }

@@ -124,15 +124,14 @@ func (s *site) rewire() {
 }
 
 func (s *site) trace(format string, args ...any) {
-	if *tracing {
-		fmt.Fprintf(os.Stderr, "%8.3f %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
-	}
+	fmt.Fprintf(os.Stderr, "%8.3f %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
 // event records a line of a node's log, or a change in its kernel.
 func (s *site) event(m *machine, format string, args ...any) {
 	s.lastEvent, s.lastEventAt = m.name+" "+fmt.Sprintf(format, args...), time.Now()
 	s.trace("  %s", s.lastEvent)
+	s.judgeEvent(s.lastEvent)
 	s.onEvent(s.lastEvent)
 }
 

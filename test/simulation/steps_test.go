@@ -73,10 +73,13 @@ var steps = map[string]step{
 	"change":      command(changeSetting),
 	"add-vip":     edit(func(f *file) { f.vips = 2 }),
 	"timing-vm":   edit(func(f *file) { f.timing = "vm" }),
+	"timing-lan":  edit(func(f *file) { f.timing = "lan" }),
 	"timing-wan":  edit(func(f *file) { f.timing = "wan" }),
 	"add-peer":    edit(func(f *file) { f.peers = 3 }),
 	"start-third": ofSite(startThird),
 	"old-file":    {false, func(m *machine) bool { return m.runs() && m.name != "n3" }, restartWithOldFile},
+
+	"switch-off-drained": {planned: true, do: func(m *machine) { switchOffDrained(m.site) }},
 
 	"follow-advice":   ofSite(func(s *site) { s.sleep(trackBound); s.followAdvice() }),
 	"count-survivors": {false, func(m *machine) bool { return m.site.atRest && m.answers() }, countSurvivors},
@@ -192,12 +195,24 @@ func setDrained(m *machine, verb string, to knowledge) {
 func switchOff(m *machine) {
 	setDrained(m, "drain", yes)
 	for try := 0; try < 10 && m.drained == yes; try++ {
-		if reply, _ := m.do("cluster drain " + m.name + " check"); strings.Contains(reply, "can be switched off") {
+		if m.canBeSwitchedOff() {
 			powerOff(m)
 			return
 		}
 		m.site.sleep(time.Second / 2)
 	}
+}
+
+// switchOffDrained asks about all drained nodes before it acts, as a parallel playbook does.
+func switchOffDrained(s *site) {
+	for _, m := range s.all(func(m *machine) bool { return m.listens() && m.drained == yes && m.canBeSwitchedOff() }) {
+		powerOff(m)
+	}
+}
+
+func (m *machine) canBeSwitchedOff() bool {
+	reply, _ := m.do("cluster drain " + m.name + " check")
+	return strings.Contains(reply, "can be switched off")
 }
 
 const (
