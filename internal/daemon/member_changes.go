@@ -70,7 +70,7 @@ func (m *member) record(ctx context.Context, c state.Command) (state.Result, err
 // servesLeaderless reports whether this node needs no lease to serve, and has no leader to follow.
 func (m *member) servesLeaderless() bool {
 	leader, _ := m.node.Leader()
-	return leader == "" && !m.owner.HasAddresses() && !m.self.Witness && m.ready() == nil
+	return leader == "" && (!m.owner.HasAddresses() || servesStandby(m.node.View())) && !m.self.Witness && m.ready() == nil
 }
 
 // followsDNS reports whether this node looks up the names of servers.
