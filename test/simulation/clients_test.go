@@ -11,6 +11,9 @@ import (
 
 var virtual = []netip.Addr{netip.MustParseAddr("10.0.0.10"), netip.MustParseAddr("10.0.0.11")}
 
+// localService has `serve_standby`.
+var localService = netip.MustParseAddrPort("127.0.0.1:80")
+
 // entries returns the nodes that get and accept the clients' packets for an address. There are
 // several with anycast, and in a split.
 func (s *site) entries(a netip.Addr) []*machine {

@@ -106,6 +106,9 @@ func draw(seed uint64) script {
 	}
 	if r.IntN(4) == 0 {
 		lines = slices.Concat(lines, expand(some(lastRounds, 1)[0].choices), script{"rest"})
+	} else if r.IntN(5) == 0 {
+		lines[0] += " local"
+		lines = slices.Concat(lines, expand("ban NODE; maintenance any; PAUSE; restart holder; start all; rest"))
 	}
 	return slices.DeleteFunc(lines, func(line string) bool { return line == "" })
 }

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -103,6 +104,7 @@ func (s *site) rest() {
 		deadline = s.settle()
 	}
 	s.eventually(follows, deadline, s.wrongServer)
+	s.eventually(follows, deadline, s.wrongLocalServer)
 	s.judgeSessions()
 	if s.waitingUpgrade() != "" {
 		s.eventually(ordersEnd, s.deadline().Add(time.Minute), s.waitingUpgrade)
@@ -190,9 +192,8 @@ func (s *site) wrongServer() string {
 		if !m.isSound() {
 			continue
 		}
-		got, want := s.serverThrough(m, virtual[0]), s.servers.addr(s.servers.primary)
-		if !got.IsValid() || s.servers.isReplica(got) || got != want && !s.servers.dnsFails {
-			return fmt.Sprintf("%s sends clients to %s instead of %s", m, got, want)
+		if why := s.missesPrimary(m, virtual[0]); why != "" {
+			return why
 		}
 		for _, c := range s.sessions {
 			// Those to an earlier address "continue".
@@ -200,6 +201,25 @@ func (s *site) wrongServer() string {
 				return fmt.Sprintf("%s keeps a connection to the former primary", c.peer.machine)
 			}
 		}
+	}
+	return ""
+}
+
+// wrongLocalServer demands that `serve_standby` works in every role, with or without a quorum. The
+// third node of a pair may never have got the settings.
+func (s *site) wrongLocalServer() (why string) {
+	for _, m := range s.all((*machine).listens) {
+		if s.is("local") && m.isSound() && !m.isWitness() && (!s.grown || m.status().Settled) {
+			why += s.missesPrimary(m, localService.Addr())
+		}
+	}
+	return why
+}
+
+func (s *site) missesPrimary(m *machine, a netip.Addr) string {
+	got, want := s.serverThrough(m, a), s.servers.addr(s.servers.primary)
+	if !got.IsValid() || s.servers.isReplica(got) || got != want && !s.servers.dnsFails {
+		return fmt.Sprintf("%s sends clients of %s to %s instead of %s", m, a, got, want)
 	}
 	return ""
 }
@@ -269,7 +289,7 @@ func (s *site) wrongSettings() string {
 		current := s.isWhole() && m.hasQuorum() || m.answers() && !s.is("anycast")
 		for i, c := range s.changes {
 			reply, _ := m.ask(c.query)
-			switch has := strings.Contains(reply, c.shows); {
+			switch has := strings.Contains(reply, c.sign); {
 			case has && c.applied == no:
 				return fmt.Sprintf("%s has change %d, which was refused", m, i+1)
 			case !has && c.applied == yes && current && (c.forcedOn == nil || c.forcedOn == m || s.isWhole()):

@@ -28,12 +28,11 @@ type memory struct {
 	servedAt  time.Time
 }
 
-// A change has filled the access list whose number follows its index.
+// A change is in force on a node whose reply to query contains sign.
 type change struct {
-	query, shows string // a command, and what its reply has if the change is applied
-
-	applied  knowledge
-	forcedOn *machine
+	query, sign string
+	applied     knowledge
+	forcedOn    *machine
 }
 
 var heartbeatTimeouts = map[string]time.Duration{"fast": time.Second / 10, "lan": time.Second / 5, "vm": time.Second / 2, "wan": time.Second}

@@ -70,7 +70,9 @@ var steps = map[string]step{
 	"undrain":     {true, func(m *machine) bool { return m.listens() && m.drained != no }, func(m *machine) { setDrained(m, "undrain", no) }},
 	"switch-off":  command(switchOff),
 	"upgrade":     command(func(m *machine) { p := m.process; _, p.upgrading = m.do("upgrade") }),
-	"change":      command(changeSetting),
+	"change":      command(denyClient),
+	"ban":         command(banClient),
+	"maintenance": command(beginMaintenance),
 	"add-vip":     edit(func(f *file) { f.vips = 2 }),
 	"timing-vm":   edit(func(f *file) { f.timing = "vm" }),
 	"timing-lan":  edit(func(f *file) { f.timing = "lan" }),
@@ -220,18 +222,28 @@ const (
 	accessLists  = 9
 )
 
-// changeSetting forces the change if the refusal recommends that.
-func changeSetting(m *machine) {
+// denyClient uses an access list and a ban in turn.
+func denyClient(m *machine) {
+	if n := len(m.site.changes) + 1; n%2 == 0 {
+		banClient(m)
+	} else if n <= accessLists {
+		makeChange(m, fmt.Sprintf("acl %d deny %s", n, deniedClient), change{query: fmt.Sprint("acl ", n), sign: deniedClient})
+	}
+}
+
+func banClient(m *machine) {
+	client := fmt.Sprint("198.51.100.", 100+len(m.site.changes))
+	makeChange(m, "ban "+client, change{query: "bans", sign: client})
+}
+
+// beginMaintenance needs the site `local`, and can be judged only once in a history.
+func beginMaintenance(m *machine) {
+	makeChange(m, "service site maintenance", change{query: "cluster diff", sign: "maintenance"})
+}
+
+// makeChange forces the change if the refusal recommends that.
+func makeChange(m *machine, line string, c change) {
 	s := m.site
-	if len(s.changes) == accessLists {
-		return
-	}
-	line := fmt.Sprintf("acl %d deny %s", len(s.changes)+1, deniedClient)
-	c := change{query: fmt.Sprint("acl ", len(s.changes)+1), shows: deniedClient}
-	if len(s.changes)%2 == 1 {
-		c.query, c.shows = "bans", fmt.Sprintf("203.0.113.%d", 100+len(s.changes))
-		line = "ban " + c.shows
-	}
 	reply, ok := m.do(line)
 	if strings.Contains(reply, "cluster force") {
 		reply, ok = m.do("cluster force " + line)
