@@ -187,10 +187,14 @@ func (r *Monitor) hasUnexplainedLoss() bool {
 }
 
 // compareWithHolder returns the services that the holder reaches and this node does not, so that a
-// standby knows before a failover whether it could take over.
+// standby knows before a failover whether it could take over. If it hears no holder, an eligible
+// node stands in.
 func (r *Monitor) compareWithHolder(ctx context.Context) []string {
 	members := r.Members()
 	i := slices.IndexFunc(members, func(m cluster.MemberStatus) bool { return m.Holding && !m.Self })
+	if i < 0 {
+		i = slices.IndexFunc(members, func(m cluster.MemberStatus) bool { return m.Eligible && !m.Self })
+	}
 	if i < 0 {
 		return nil
 	}
