@@ -41,6 +41,11 @@ func (s *clusterStatus) anycastProblems() (all []facts.Problem) {
 				Kind: facts.NodeIneligible, Node: s.nameOf(m), Text: "node " + s.nameOf(m) + " does not announce the anycast address: " + m.Why,
 				Why: "the other nodes get its clients",
 			})
+		} else if m.Announcing && m.FailedServices > s.self().FailedServices {
+			all = append(all, facts.Problem{
+				Kind: facts.NodeIneligible, Node: s.nameOf(m), Text: "node " + s.nameOf(m) + " announces the anycast address, but all servers of a service fail there",
+				Why: "its clients of that service are not served", Fix: "check its network, or drain it while another node announces",
+			})
 		}
 	}
 	return all
