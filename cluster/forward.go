@@ -172,7 +172,7 @@ func (c *raftCore) forward(ctx context.Context, id string, a raft.ServerAddress,
 	stop := context.AfterFunc(ctx, func() { s.Close() })
 	defer stop()
 	if err := sendMessage(s, message{Forwarded: &q}, b); err != nil {
-		return r, true, fmt.Errorf("the leader can not be told: %w", err)
+		return r, true, fmt.Errorf("the leader cannot be told: %w", err)
 	}
 	m, _, err := receiveMessage(s, 0)
 	switch {
@@ -205,7 +205,7 @@ func (c *raftCore) dialLeader(ctx context.Context, id string, to netip.AddrPort)
 	case ctx.Err() != nil || transport.IsTimeout(err):
 		return transport.Stream{}, fmt.Errorf("the leader, at %s, does not answer", to)
 	}
-	return transport.Stream{}, fmt.Errorf("the leader can not be reached: %w", err)
+	return transport.Stream{}, fmt.Errorf("the leader cannot be reached: %w", err)
 }
 
 // serveForwarded answers a request that another node has forwarded. It never forwards it again.

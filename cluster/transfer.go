@@ -130,7 +130,7 @@ func explainTransferError(err error, connected bool) error {
 	case strings.Contains(err.Error(), "transfer timeout"): // raft has no sentinel error for it
 		return userError{"it did not take over in time", err}
 	case strings.Contains(err.Error(), "TimeoutNow"):
-		return userError{"it can not be told to take over", err}
+		return userError{"it cannot be told to take over", err}
 	}
 	return err
 }

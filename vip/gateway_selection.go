@@ -14,7 +14,7 @@ type route struct {
 }
 
 // ErrNoGateway says that `auto` finds no router to ask.
-var ErrNoGateway = errors.New("gateway auto: no default route on the interface of the address: name a router with the word gateway")
+var ErrNoGateway = errors.New("gateway auto: no default route on the interface of the address: name a router with `gateway ADDR`")
 
 // selectGateway returns the gateway and its link: named if it is valid, or else the router of the
 // best default route on a link with a virtual address.

@@ -192,7 +192,7 @@ func TestWhichGateway(t *testing.T) {
 		err    string
 	}{
 		{"the best default route on the interface", netip.Addr{}, routes, "10.0.0.1", ""},
-		{"none there", netip.Addr{}, routes[:1], "", "gateway auto: no default route on the interface of the address: name a router with the word gateway"},
+		{"none there", netip.Addr{}, routes[:1], "", "gateway auto: no default route on the interface of the address: name a router with `gateway ADDR`"},
 		{"named", netip.MustParseAddr("10.0.0.99"), nil, "10.0.0.99", ""},
 	} {
 		on, addr, err := selectGateway(c.g, targets, links, c.routes)

@@ -33,8 +33,8 @@ import (
 
 // Why the settings are not known.
 var (
-	errNoClusterYet = errors.New("the cluster has no settings yet: not enough of its nodes have found each other; see the word cluster")
-	errNoLeaderYet  = errors.New("this node has not heard from a leader yet, so it does not know the settings; see the word cluster")
+	errNoClusterYet = errors.New("the cluster has no settings yet: not enough of its nodes have found each other; see penctl cluster")
+	errNoLeaderYet  = errors.New("this node has not heard from a leader yet, so it does not know the settings; see penctl cluster")
 )
 
 // member is a node of a cluster.

@@ -104,8 +104,8 @@ func (m *member) requireLevel(need state.Level) error {
 	case need <= now:
 		return nil
 	case need <= m.node.Status().Level.Next:
-		return fmt.Errorf("state level %d is needed, and the state is at %d: say `cluster level` first; then no node can go back to the version before", need, now)
+		return fmt.Errorf("state level %d is needed, and the state is at %d: run `cluster level` first; then no node can go back to the version before", need, now)
 	default:
-		return fmt.Errorf("state level %d is needed, and the state is at %d: not all nodes are new enough, or known to be; see the word cluster", need, now)
+		return fmt.Errorf("state level %d is needed, and the state is at %d: not all nodes are new enough, or known to be; see penctl cluster", need, now)
 	}
 }

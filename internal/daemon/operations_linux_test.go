@@ -22,7 +22,7 @@ import (
 var (
 	// needsForce is the survivor's reply to any change of a shared setting; the suite then forces it.
 	needsForce = refusal{survivor, "no quorum (fallback)", "cluster force COMMAND"}
-	newLevel   = refusals{{mixed, "state level 5 is needed", "see the word cluster"}}
+	newLevel   = refusals{{mixed, "state level 5 is needed", "see penctl cluster"}}
 	notAlone   = refusal{single, "stands alone", "cluster_key and peers"}
 	alone      = refusal{survivor, "needs a quorum", "start the other node, or see cluster recover"}
 	inCluster  = refusals{{single, "only in a cluster", "cluster NAME"}}

@@ -110,7 +110,7 @@ func upgrade(t *testing.T, release rig.Release, next func(s *suite, left []*lab.
 	s.exchange(t, n, old)
 	s.exchange(t, n, now)
 	s.until(t, "state level "+oldLevel+", and "+newLevel+" in 24 h, or now with `cluster level`")
-	if got, err := s.Ask(t.Context(), n, "cookie_attributes", "Secure"); !strings.Contains(got+errText(err), "say `cluster level` first") {
+	if got, err := s.Ask(t.Context(), n, "cookie_attributes", "Secure"); !strings.Contains(got+errText(err), "run `cluster level` first") {
 		t.Errorf("what needs the newer level: %q, %v", got, err)
 	}
 	s.ask(t, n, "cluster", "level")
