@@ -118,6 +118,7 @@ var keywordRows = []keywordRow{
 	// HTTP.
 	{add: "http", change: "no http"},
 	{add: "http_forwarded append", change: "http_forwarded keep", with: "http"},
+	{add: "http_forwarded off", change: "http_forwarded keep", with: "http", except: newLevel},
 	{add: "http_reuse", change: "no http_reuse", with: "http"},
 	{add: "http_log", change: "no http_log", with: "http"},
 	{add: "redirect to https://a.test", change: "redirect to https://b.test 301", with: "http"},
