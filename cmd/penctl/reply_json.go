@@ -44,7 +44,7 @@ var replyParsers = map[string]func(reply string) (any, bool){
 	"idlers":       numbers(`^Idlers: (-?\d+)/(-?\d+)\n$`, "idlers", "wanted"),
 	"socket":       numbers(`^Socket (-?\d+) belongs to connection (-?\d+)\n$`, "socket", "connection"),
 	"close":        numbers(`^Forcibly closing connection (-?\d+)\n$`, "closed"),
-	"tarpit_acl":   numbers(`^tarpit_acl = (\S+)$`, "tarpit_acl"),
+	"tarpit_acl":   numbers(`^tarpit_acl = (\S+)\n?$`, "tarpit_acl"),
 }
 
 // texts are the words whose value stays a text, also when it looks like a
@@ -64,6 +64,9 @@ func toJSON(words []string, reply string) any {
 			return o
 		}
 	}
+	if o, ok := byService(words, reply); ok {
+		return o
+	}
 	if read := replyParsers[word]; read != nil {
 		if v, ok := read(reply); ok {
 			return v
@@ -78,6 +81,30 @@ func toJSON(words []string, reply string) any {
 		return object{word: value(line)}
 	}
 	return object{"reply": reply}
+}
+
+// byService reads the reply to a query whose value differs between the services.
+func byService(words []string, reply string) (object, bool) {
+	if strings.Join(words, " ") != command(words) {
+		return nil, false
+	}
+	lines := map[string]string{}
+	for line := range strings.Lines(reply) {
+		name, rest, ok := strings.Cut(line, ": ")
+		if !ok || strings.Contains(name, " ") || name == "error" || name == "Idlers" {
+			return nil, false
+		}
+		lines[name] += rest
+	}
+	services := object{}
+	for name, own := range lines {
+		o, ok := toJSON(append([]string{"service", name}, words...), own).(object)
+		if !ok || o["reply"] != nil { // prose with a colon
+			return nil, false
+		}
+		services[name] = o
+	}
+	return object{"services": services}, len(services) > 0
 }
 
 // command returns the word that decides what the reply is.

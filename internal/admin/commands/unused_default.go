@@ -62,9 +62,12 @@ func (h *Handler) executeAmong(ctx context.Context, r request, named []*state.Se
 		return h.executeIn(ctx, r.in(s))
 	case name == "servers":
 		return h.queryEach(ctx, r, named, "%[2]s service %[1]s\n")
-	case len(named) == 1 && (r.AsksValue() || r.Keyword.Kind == config.KindRead && name != "close" || name == "server" && r.IsServerQuery()):
+	case len(named) == 1 && (r.Keyword.Kind == config.KindRead && name != "close" || name == "server" && r.IsServerQuery()):
 		return h.executeIn(ctx, r.in(named[0]))
 	case name == "mode", r.AsksValue():
+		if h.allReplyAlike(ctx, r, named) { // scripts expect a plain value
+			return h.executeIn(ctx, r.in(named[0]))
+		}
 		return h.queryEach(ctx, r, named, "%s: %s\n")
 	}
 	reply, err := h.replyTo(ctx, r)
@@ -86,6 +89,15 @@ func serviceOfServer(all []*state.Service, r request) (*state.Service, error) {
 		return found[0], nil
 	}
 	return nil, fmt.Errorf("server %q is in the services %s; name one: %s", r.arg(0), config.ServiceNames(found), r.in(found[0]).Text)
+}
+
+// allReplyAlike reports whether a query has the same reply in all services.
+func (h *Handler) allReplyAlike(ctx context.Context, r request, all []*state.Service) bool {
+	first, _ := h.replyTo(ctx, r.in(all[0])) // an error is in the reply too
+	return !slices.ContainsFunc(all[1:], func(s *state.Service) bool {
+		reply, _ := h.replyTo(ctx, r.in(s))
+		return reply != first
+	})
 }
 
 // queryEach answers a query for each service. format gets the service's name and a line of its reply.
