@@ -40,10 +40,15 @@ func faultResponse(f *frontend, fault http1.Fault) ownResponse {
 	return ownResponse{fault.ErrorResponse(), f, causeOfFault(fault), fault}
 }
 
-// report counts and logs r if it is an error. v is the request's server, or nil.
+// report counts an error response, and logs it unless it is planned.
+// v is the request's server, or nil.
 func (r ownResponse) report(client netip.Addr, v *backend.Server, now time.Time) {
+	if r.cause == Maintenance {
+		r.service.maintenance503s.Add(1)
+		return
+	}
 	i := slices.Index(ownStatuses[:], r.Status)
-	if i < 0 || r.cause == Responded || r.cause == Maintenance {
+	if i < 0 || r.cause == Responded {
 		return
 	}
 	f, own := r.service, &r.service.ownResponses[i]

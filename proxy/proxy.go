@@ -178,6 +178,7 @@ type frontend struct {
 	http2Faults     [http2.Faults]atomic.Uint64
 	lastHTTP2Faulty [http2.Faults]tally.LastClient
 	ownResponses    ownResponses
+	maintenance503s atomic.Uint64
 	serverless      tally.Responses // to requests that no server had
 	protocolHints   [protocolCount]protocolHints
 	finalDotLog     tally.LogLimiter

@@ -256,7 +256,7 @@ func (p *Proxy) Stats(service string) ServiceStats {
 		}
 	}
 	st.HTTP = HTTPStats{
-		OwnResponses: f.ownResponses.counts(), IdleConns: int(f.idleServerConns.Load()),
+		OwnResponses: f.ownResponses.counts(), Maintenance: f.maintenance503s.Load(), IdleConns: int(f.idleServerConns.Load()),
 		Reused: f.reusedServerConns.Load(), Repeated: f.repeatedRequests.Load(),
 	}
 	f.clientStats(&st)
@@ -271,6 +271,7 @@ func (p *Proxy) Stats(service string) ServiceStats {
 // HTTPStats are the statistics of a service's requests.
 type HTTPStats struct {
 	OwnResponses map[int]uint64 // error responses that pen has made itself, by status
+	Maintenance  uint64         // responses of `maintenance`, which are not among OwnResponses
 	IdleConns    int            // server connections that wait for a request
 	Reused       uint64         // requests that got one of those
 	Repeated     uint64         // requests that were sent again, because the server had closed it

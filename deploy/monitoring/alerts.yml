@@ -134,15 +134,19 @@ groups:
           summary: "several nodes of {{ $labels.cluster }} hold its addresses"
           description: "They cannot reach each other. penctl doctor on each shows which path is blocked."
       - alert: PenClientsRefused
-        expr: sum by (job, service, reason) (rate(pen_service_refused_total[5m])) > 0.1
+        expr: sum by (job, service, reason) (rate(pen_service_refused_total{reason!="banned"}[5m])) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "service {{ $labels.service }} refuses clients: {{ $labels.reason }}"
           description: "penctl events names the last of them; docs/reference.md#refusals explains each reason."
-      # The second condition keeps single errors of an idle service quiet.
+      # The 503s of maintenance are subtracted. The first threshold keeps single errors of an idle
+      # service quiet.
       - alert: PenRequestsFail
-        expr: sum by (job, service) (rate(pen_http_responses_total{class=~"5xx|failed"}[5m])) / sum by (job, service) (rate(pen_http_responses_total[5m])) > 0.05 and sum by (job, service) (rate(pen_http_responses_total{class=~"5xx|failed"}[5m])) > 0.05
+        expr: >-
+          (sum by (job, service) (rate(pen_http_responses_total{class=~"5xx|failed"}[5m])
+          or -rate(pen_service_maintenance_responses_total[5m])) > 0.05)
+          / sum by (job, service) (rate(pen_http_responses_total[5m])) > 0.05
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -189,6 +189,22 @@ func TestTheCertificateAlertAllowsForTheLifetime(t *testing.T) {
 	a.judge(t)
 }
 
+func TestMaintenanceAndBansFireNoAlert(t *testing.T) {
+	const (
+		failed  = `pen_http_responses_total{job="pen",service="shop",server="none",class="5xx"}`
+		planned = `pen_service_maintenance_responses_total{job="pen",service="shop"}`
+		banned  = `pen_service_refused_total{job="pen",service="shop",reason="banned"}`
+	)
+	var a alarms
+	perSecond := func(series map[string]float64, fire ...string) {
+		a.tests = append(a.tests, lasting(scrape{at: time.Unix(0, 0)}, scrape{time.Unix(1, 0), series}, fire...))
+	}
+	perSecond(map[string]float64{failed: 10, planned: 10, banned: 10})
+	perSecond(map[string]float64{failed: 10, planned: 5}, "PenRequestsFail")
+	perSecond(map[string]float64{failed: 10}, "PenRequestsFail") // a node of 1.2.0
+	a.judge(t)
+}
+
 // The alerts fire on what nodes export while things go wrong, and none fires while all is well.
 // Dashboard and alerts ask for nothing that is not exported.
 func TestAlertsFireOnRealFailures(t *testing.T) {

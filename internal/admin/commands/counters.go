@@ -55,6 +55,7 @@ func requestMetrics(s proxy.HTTPStats, m metrics.Sink) {
 			Metric: "own_responses", Label: metrics.Label{Name: "status", Value: code},
 		})
 	}
+	m.Counter("maintenance_responses", s.Maintenance, "Requests answered with status 503 because of maintenance.")
 	m.Gauge("server_connections_idle", s.IdleConns, "Idle server connections in the pool.")
 	m.Counter("requests_reusing", s.Reused, "Requests sent over a connection from the pool.")
 	m.Counter("requests_repeated", s.Repeated, "Requests sent again because the server had closed the reused connection.")
