@@ -50,6 +50,8 @@ func (s *Statement) BanPrefix() netip.Prefix {
 func checkBan(s *Statement) *Error {
 	err := &Error{Pos: s.at(0), What: fmt.Sprintf("%q for %s", s.Args[0].Text, s.Keyword.Name)}
 	switch p := s.BanPrefix(); {
+	case s.Service != state.DefaultService:
+		err.What = s.Keyword.Name + " applies to all services: leave out `service " + s.Service + "`, or use client_acl"
 	case !p.IsValid():
 		err.Want = "an address or a network, such as 192.0.2.7 or 2001:db8::/64"
 	case p.Bits() == 0:
