@@ -32,7 +32,13 @@ func carryOut(t *testing.T, statements []Statement) (then, again Local) {
 	if len(errs) > 0 {
 		t.Fatalf("%v in\n%s", errs, b.String())
 	}
-	if d := state.Diff(p.View, back.View); len(d) > 0 {
+	respelled := 0 // a listener keeps its text as typed, and is written in the usual form
+	for _, s := range p.View.Services {
+		if o := back.View.Service(s.Name); o != nil && o.Listen != s.Listen && o.Listen.Addr == s.Listen.Addr && o.Listen.Text == listenText(s.Listen.Text) {
+			respelled++
+		}
+	}
+	if d := state.Diff(p.View, back.View); len(d) != respelled {
 		t.Fatalf("%v is missing from\n%s", d, b.String())
 	}
 	for i := range statements {
@@ -72,6 +78,7 @@ func FuzzControl(f *testing.F) {
 		"emergency [::1]:80:1:2:3:4", "blacklist 99999999999\r\nx", "no service web", "source 127.1", "listen :::80", "control x", "hash compat",
 		"cluster json", "cluster drain n-1", "cluster transfer", "peers 10.0.0.1", "vip", "preempt 4",
 		"server 0 backup prio 1", "server 0 name backup backup sticky", "weighted_roundrobin sticky", "reload check",
+		"listen 0:0", "listen 0::1:80", "listen ::ffff:1.2.3.4:80", // written in another spelling
 	} {
 		f.Add(line)
 	}
