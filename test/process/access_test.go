@@ -4,6 +4,7 @@ package process
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"pen/test/rig"
@@ -36,20 +37,22 @@ func TestMaintenanceAndBansOutlastReloadAndRestart(t *testing.T) {
 	visit(office, "/shop", "202")
 	visit(visitor, "/shop", "503")
 	for command, want := range map[string]string{
-		"bans":                 "192.0.2.0/24 left forever\n192.0.2.7 left 3",
-		"client 192.0.2.7":     "refusal banned ban 192.0.2.0/24 ban_left forever",
-		"client " + visitor:    "next none why none refusal maintenance",
-		"config":               "maintenance except office\n",
-		"maintenance except 3": "needs an access list with entries",
-		"no acl office":        "needs an access list with entries",
-		"ban":                  "error: ",
-		"ban a.test":           "an address or a network",
-		"ban 010.0.0.1":        "an address or a network",
-		"ban 192.0.2":          "an address or a network",
-		"ban ::/0":             "fewer clients than all",
-		"ban 10.1.2.3/8":       "the network 10.0.0.0/8",
-		"unban 192.0.2.8":      "overlaps the ban of 192.0.2.0/24",
-		"unban 10.0.0.1":       "is not banned",
+		"bans":                  "192.0.2.0/24 left forever\n192.0.2.7 left 3",
+		"client 192.0.2.7":      "refusal banned ban 192.0.2.0/24 ban_left forever",
+		"client " + visitor:     "next none why none refusal maintenance",
+		"config":                "maintenance except office\n",
+		"maintenance except 3":  "needs an access list with entries",
+		"no acl office":         "needs an access list with entries",
+		"service shop counters": "maintenance_responses 1\n",
+		"service shop ban ::2":  "applies to all services",
+		"ban":                   "error: ",
+		"ban a.test":            "an address or a network",
+		"ban 010.0.0.1":         "an address or a network",
+		"ban 192.0.2":           "an address or a network",
+		"ban ::/0":              "fewer clients than all",
+		"ban 10.1.2.3/8":        "the network 10.0.0.0/8",
+		"unban 192.0.2.8":       "overlaps the ban of 192.0.2.0/24",
+		"unban 10.0.0.1":        "is not banned",
 	} {
 		contains(t, command, d.ask(command), want)
 	}
@@ -81,4 +84,24 @@ func TestEditsOfAnAccessList(t *testing.T) {
 		d.wantReply(step[0], step[1])
 	}
 	contains(t, "include", d.ask("include "+rig.WriteFile(t, d.dir, "more", "client_acl 1\n")), "access list 1 now denies everybody")
+}
+
+func TestHealthyServersThatTakeNobodyDoNotCountAsServing(t *testing.T) {
+	t.Parallel()
+	for _, lines := range []string{
+		"weighted_roundrobin\nserver 0 weight 9 state maint\nserver 1 weight 0\n",
+		"acl 1 permit 192.0.2.1\nserver 0 acl 1\nserver 1 acl 1\n",
+	} {
+		d := place(t)
+		d.start("--http", "{listen}", d.backendAddr(0), d.backendAddr(1))
+		for line := range strings.Lines(lines) {
+			d.ask(strings.TrimSpace(line))
+		}
+		if !rig.Eventually(rig.Patience, func() bool {
+			d.curl(t, d.block.Host(77), "http://"+d.block.Listen()+"/[1-20]")
+			return strings.Contains(d.ask("facts"), "of the latest clients were refused")
+		}) {
+			t.Errorf("no refusals are reported after\n%s", lines)
+		}
+	}
 }

@@ -105,10 +105,26 @@ func certificateProblems(s *facts.Service, now time.Time) (all []facts.Problem) 
 		all = append(all, facts.Problem{
 			Kind: facts.CheckKind("certificates"), Service: s.Name, Severe: len(s.Certificates) == 0, // beside acme it is a stand-in
 			Text: fmt.Sprintf("the certificate of %s expired %s ago", c.Name, facts.Span(int64(now.Sub(c.Expires).Seconds()))),
-			Why:  "clients refuse a name without a valid certificate", Fix: "replace its file on all nodes",
+			Why:  "clients refuse a name without a valid certificate", Fix: "replace its file on all nodes", Expires: c.Expires.Unix(),
 		})
 	}
 	return all
+}
+
+// mergeExpiredFiles drops the nodes' reports of a certificate that a service reports too, and names
+// the file in the service's remedy.
+func mergeExpiredFiles(all []facts.Problem) []facts.Problem {
+	merged := map[string]int64{} // the expiry of each file
+	for i := range all {
+		p := &all[i]
+		if p.Expires == 0 || p.Service == "" {
+			continue
+		}
+		if j := slices.IndexFunc(all, func(o facts.Problem) bool { return o.File != "" && o.Expires == p.Expires }); j >= 0 {
+			merged[all[j].File], p.Fix = p.Expires, "replace "+all[j].File+" on all nodes"
+		}
+	}
+	return slices.DeleteFunc(all, func(p facts.Problem) bool { return p.File != "" && merged[p.File] == p.Expires })
 }
 
 // uncertifiedNames returns the names whose certificate is missing or expired.

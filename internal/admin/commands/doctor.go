@@ -44,5 +44,5 @@ func withProblems(found []facts.Problem, problems []facts.Problem) []facts.Probl
 	}
 	other = append(found, other...)
 	slices.SortStableFunc(other, func(a, b facts.Problem) int { return cmp.Compare(a.Node, b.Node) })
-	return append(severe, other...)
+	return mergeExpiredFiles(append(severe, other...))
 }

@@ -52,6 +52,8 @@ func setProblems(n *facts.Node, c *clusterStatus, ofNodes []facts.Problem) {
 	for i := range n.Services {
 		markService(&n.Services[i], all[:ofCluster], all[ofCluster:])
 	}
+	markClosedRoutes(n.Services)
+	all = mergeExpiredFiles(all)
 	slices.SortStableFunc(all, func(a, b facts.Problem) int { return cmp.Compare(a.Level(), b.Level()) }) // critical, warning
 	n.Problems = all
 }

@@ -3,6 +3,7 @@ package commands
 import (
 	"fmt"
 	"net/http"
+	"slices"
 
 	"pen/internal/admin/facts"
 	"pen/internal/admin/history"
@@ -39,7 +40,7 @@ func clientProblem(s *facts.Service) (p facts.Problem, found bool) {
 	case s.RefusedShare >= nearlyAll:
 		p.Kind, p.Text = facts.ClientsRefused, fmt.Sprintf("%.0f %% of the latest clients were refused", 100*s.RefusedShare)
 		p.Severe = false // any unwanted client can cause it
-		p.Why, p.Fix = "a limit, an access list or a TLS setting may keep the wrong clients out", "penctl events shows who was refused, and why"
+		p.Why, p.Fix = "a limit, an access list, a weight of 0 or a TLS setting may keep the wrong clients out", "penctl events shows who was refused, and why"
 	default:
 		return p, false
 	}
@@ -86,9 +87,10 @@ func maintenanceText(v *state.View, s *state.Service) string {
 	return fmt.Sprintf("in maintenance, except for access list %v", m.Except)
 }
 
-// The two series of a service in Handler.outcomeWindow.
+// The series of a service in Handler.outcomeWindow.
 func requestsKey(s *state.Service) history.Key { return history.Key{Service: s.Name, Server: 0} }
 func clientsKey(s *state.Service) history.Key  { return history.Key{Service: s.Name, Server: 1} }
+func choicesKey(s *state.Service) history.Key  { return history.Key{Service: s.Name, Server: 2} }
 
 // outcomes counts the requests that went to the servers of s, and its clients with refusals as
 // errors. Those requests also count as clients: a few kept connections may carry all the traffic.
@@ -110,12 +112,51 @@ func (h *Handler) outcomes(s *state.Service, figures *proxy.ServiceStats) (reque
 	return requests, clients
 }
 
+// choices counts the attempts to find a server, with those that found none as errors.
+func (h *Handler) choices(s *state.Service, figures *proxy.ServiceStats, requests history.Requests) history.Requests {
+	failed := figures.Refused["no_server"]
+	all := history.Requests{Total: failed + requests.Total, Errors: failed}
+	servers := h.serverStats(s.Name)
+	for i := range servers {
+		all.Total += servers[i].Attempts
+	}
+	return all
+}
+
+// onlySelectiveServers reports whether servers are up, but each may turn a client away by its access
+// list or a weight of 0.
+func onlySelectiveServers(f *facts.Service, v *state.View, s *state.Service) bool {
+	weighted := slices.ContainsFunc(f.Servers, func(server facts.Server) bool { return server.Weight > 0 })
+	return f.Usable > 0 && !slices.ContainsFunc(f.Servers, func(server facts.Server) bool {
+		list := v.List(s.Servers[server.Number].ACL)
+		return server.Condition.GetsClients() && (server.Weight > 0 || !weighted) && list != nil && len(list.Entries) == 0
+	})
+}
+
+// markClosedRoutes reports a service without a listener as not served if all that route to it deny
+// everybody. The problem is theirs, and is listed once.
+func markClosedRoutes(all []facts.Service) {
+	open := map[string]bool{}
+	for i := range all {
+		for _, to := range all[i].Routes {
+			open[to] = open[to] || !all[i].DeniesAll
+		}
+	}
+	for i := range all {
+		s := &all[i]
+		if isOpen, routed := open[s.Name]; routed && !isOpen && s.Listen == "" && s.Maintenance == "" && s.Level != facts.Critical {
+			s.Level, s.Text = facts.Critical, notServed+"the services that route to it deny every client"
+		}
+	}
+}
+
 // outcomeCounts returns the outcomes of all services.
 func (h *Handler) outcomeCounts() map[history.Key]history.Requests {
 	all := map[history.Key]history.Requests{}
 	for _, s := range h.State.View().Services {
 		figures := h.Proxy.Stats(s.Name)
 		all[requestsKey(s)], all[clientsKey(s)] = h.outcomes(s, &figures)
+		all[choicesKey(s)] = h.choices(s, &figures, all[requestsKey(s)])
 	}
 	return all
 }
@@ -124,4 +165,7 @@ func (h *Handler) addOutcomeFacts(f *facts.Service, s *state.Service, figures *p
 	requests, clients := h.outcomes(s, figures)
 	f.ErrorShare = h.outcomeWindow.LatestErrorShare(requestsKey(s), requests, minJudgedRequests)
 	f.RefusedShare = h.outcomeWindow.LatestErrorShare(clientsKey(s), clients, minJudgedRequests)
+	if onlySelectiveServers(f, h.State.View(), s) {
+		f.RefusedShare = max(f.RefusedShare, h.outcomeWindow.LatestErrorShare(choicesKey(s), h.choices(s, figures, requests), minJudgedRequests))
+	}
 }

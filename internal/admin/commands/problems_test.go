@@ -257,3 +257,29 @@ func TestTheRemedyFitsTheFailureOfAnOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestAnExpiredFileIsListedOnce(t *testing.T) {
+	n := facts.Node{Services: []facts.Service{serviceOf(isUp)}}
+	n.Services[0].FileCertificate = &facts.Certificate{State: facts.CertificateExpired, Expires: time.Unix(7, 0)}
+	found := []facts.Problem{
+		{Node: "pen1", File: "/a.pem", Expires: 7},
+		{Node: "pen2", File: "/a.pem", Expires: 7},
+		{Node: "pen3", File: "/a.pem", Expires: 5}, // another certificate
+	}
+	setProblems(&n, nil, found)
+	for _, got := range [][]facts.Problem{n.Problems, withProblems(found, n.Problems)} {
+		if len(got) != 2 || got[0].Fix != "replace /a.pem on all nodes" || got[1].Node != "pen3" {
+			t.Errorf("got %#v, want the problems of the service and of pen3", got)
+		}
+	}
+}
+
+func TestARouteBehindAClosedServiceIsNotServed(t *testing.T) {
+	routes := map[string]string{"*": "web"}
+	for closed, want := range map[bool]facts.Level{true: facts.Critical, false: facts.OK} {
+		n := facts.Node{Services: []facts.Service{serviceOf(isUp), {Name: "a", Routes: routes, DeniesAll: closed}, {Name: "b", Routes: routes, DeniesAll: true}}}
+		if setProblems(&n, nil, nil); n.Services[0].Level != want {
+			t.Errorf("all closed: %v: got %v, want %v", closed, n.Services[0].Level, want)
+		}
+	}
+}

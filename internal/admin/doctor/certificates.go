@@ -49,6 +49,7 @@ func expiringCertificates(m *machine) (all []facts.Problem, err error) {
 				Text: fmt.Sprintf("the certificate in %s %s", name, endText(left)),
 				Why:  "browsers refuse a service whose certificate has expired",
 				Fix:  "renew it (certbot renew), then penctl reload",
+				File: name, Expires: cert.NotAfter.Unix(),
 			})
 		}
 	}

@@ -18,6 +18,8 @@ type Finding struct {
 
 	Service string `json:"service,omitempty"`
 	Severe  bool   `json:"severe,omitempty"`
+	File    string `json:"file,omitempty"`
+	Expires int64  `json:"expires,omitempty"`
 }
 
 // reportJSON is the JSON of a Report.
@@ -32,7 +34,7 @@ type reportJSON struct {
 func (r Report) asJSON() reportJSON {
 	j := reportJSON{r.Nodes, r.Checks, []Finding{}, append([]string{}, r.Unknown...), r.Notes} // not null
 	for _, p := range r.Findings {
-		j.Findings = append(j.Findings, Finding{cmp.Or(p.Check, string(p.Kind)), p.Node, p.Text, p.Why, p.Fix, p.Service, p.Severe})
+		j.Findings = append(j.Findings, Finding{cmp.Or(p.Check, string(p.Kind)), p.Node, p.Text, p.Why, p.Fix, p.Service, p.Severe, p.File, p.Expires})
 	}
 	return j
 }
@@ -50,7 +52,7 @@ func parseReport(b []byte) (Report, error) {
 	err := json.Unmarshal(b, &j)
 	r := Report{Nodes: j.Nodes, Checks: j.Checks, Unknown: j.Unknown, Notes: j.Notes}
 	for _, f := range j.Findings {
-		r.add(f.Node, f.Check, []facts.Problem{{Severe: f.Severe, Service: f.Service, Text: f.What, Why: f.Why, Fix: f.Mend}}, nil)
+		r.add(f.Node, f.Check, []facts.Problem{{Severe: f.Severe, Service: f.Service, Text: f.What, Why: f.Why, Fix: f.Mend, File: f.File, Expires: f.Expires}}, nil)
 	}
 	return r, err
 }

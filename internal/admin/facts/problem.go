@@ -15,6 +15,10 @@ type Problem struct {
 	Why     string `json:"why,omitempty"`     // why that matters
 	Fix     string `json:"fix,omitempty"`     // the command, or what else to do
 
+	// File and Expires, in Unix time, identify the certificate that it is about.
+	File    string `json:"file,omitempty"`
+	Expires int64  `json:"expires,omitempty"`
+
 	// Check is the name under which `doctor` lists it; empty: its Kind.
 	Check string `json:"check,omitempty"`
 	// Advice says that this may well be intended. Then only `doctor` mentions it.
