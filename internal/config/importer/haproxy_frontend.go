@@ -43,6 +43,40 @@ func newFrontend(to *setup, p *proxy, listeners []listener) *frontend {
 	return f
 }
 
+// upgradeToHTTP gives `mode http` to a TCP frontend that has HTTP rules and only HTTP backends.
+// haproxy warns that it ignores such rules, but applies them once it has chosen an HTTP backend.
+func (p *proxy) upgradeToHTTP() {
+	var rules []*statement
+	for _, r := range slices.Concat(p.headers, p.forwardedRules) {
+		rules = append(rules, r.from)
+	}
+	backends, withHTTP := min(len(p.servers), 1), 0
+	for _, s := range append(slices.Clip(p.ruleLines), p.set["default_backend"]) {
+		switch {
+		case s == nil:
+		case strings.HasSuffix(s.arg(0), "_backend"):
+			if backends++; p.h.byName[s.arg(1)] != nil && p.h.byName[s.arg(1)].http() {
+				withHTTP++
+			}
+		case stages[s.arg(0)] >= atMonitor:
+			rules = append(rules, s)
+		}
+	}
+	if p.kind == "backend" || len(rules) == 0 || withHTTP == 0 || p.http() {
+		return
+	}
+	text := "in `mode tcp` haproxy applies this to the clients of HTTP backends, and the new file to nobody"
+	if withHTTP == backends {
+		p.set["mode"] = &statement{at: p.at, words: []word{{text: "mode"}, {text: "http"}}}
+		text = "in `mode tcp` haproxy applies this after it has chosen a backend, and the new file before"
+	}
+	for _, s := range rules {
+		if backends > 1 {
+			p.note(danger, s.at, s.subject(2), text)
+		}
+	}
+}
+
 // splitAt returns the rules before a stage, and the others.
 func splitAt(rules []*rule, s stage) (before, rest []*rule) {
 	i, _ := slices.BinarySearchFunc(rules, s, func(r *rule, s stage) int { return int(r.stage) - int(s) })

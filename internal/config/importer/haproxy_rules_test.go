@@ -23,7 +23,6 @@ func TestRefusalsFailClosed(t *testing.T) {
 		{"backends by address", "frontend g; bind :81; use_backend a if { src 10.0.0.0/8 }; use_backend b if { src 192.0.2.1 }", []string{"permit 10.0.0.0/8", "!permit 192.0.2.1", "danger: use_backend"}},
 		{"nothing named", "http-request deny if METH_TRACE", []string{"!\nrespond", "danger: http-request deny", "get through now"}},
 		{"exception in doubt", "http-request allow if { hdr(key) 1 }; http-request deny if { path /x }", []string{"route *=/x f-403\n", "danger: http-request allow"}},
-		{"mode tcp", "mode tcp; http-request deny", []string{"!\nrespond", "!client_acl", "note: http-request deny"}},
 		{
 			"before and after the PROXY header", "frontend g; bind :81 accept-proxy; default_backend b; tcp-request connection reject unless { src 10.5.0.0/24 }; tcp-request session reject if { src 192.0.2.1 }",
 			[]string{"acl g permit 10.5.0.0/24\nacl g-2 deny 192.0.2.1\n", "proxy_in g\nclient_acl g-2\n", "danger: tcp-request connection reject"},

@@ -14,6 +14,7 @@ import (
 func (h *haproxy) services(to *setup) {
 	h.globalLines(to)
 	for _, p := range h.proxies {
+		p.upgradeToHTTP()
 		p.readRules()
 	}
 	for _, p := range h.proxies {
