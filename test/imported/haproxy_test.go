@@ -137,7 +137,7 @@ func (j *judge) compareChoice(p *probe) {
 	}
 	shares, alike := [2]map[string]int{{}, {}}, false
 	for sent := 0; sent < most && !alike; {
-		batch := slices.Repeat([]request{p.request}, 3*len(p.backend.servers))
+		batch := slices.Repeat([]request{p.request}, max(3*len(p.backend.servers), min(sent, 48)))
 		for i := range batch {
 			j.newClients++
 			batch[i].client = 100 + j.newClients
@@ -162,10 +162,14 @@ func (j *judge) compareChoice(p *probe) {
 	j.recordChoice(p, alike, "servers", shares[0], shares[1])
 }
 
-// moved repeats the visits to healthy servers, last first, and counts those that end elsewhere.
+// moved repeats the visits, and counts those that leave a healthy server.
 func moved(visits []visit, front string) (n int) {
-	for _, v := range slices.Backward(visits) {
-		if v.server.health.Load() == 200 && v.send(front)[server] != v.server.name {
+	var again []request
+	for _, v := range slices.Backward(visits) { // in their order, round robin could match them
+		again = append(again, v.request)
+	}
+	for i, o := range sendAll(again, front) {
+		if was := visits[len(visits)-1-i].server; was.health.Load() == 200 && o[server] != was.name {
 			n++
 		}
 	}

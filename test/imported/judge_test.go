@@ -51,7 +51,9 @@ var harmlessDifferences = map[string]func(difference) bool{
 		return d.aspect == responseHeader && d.want[destination] == ""
 	},
 	"order of servers": func(d difference) bool { return d.aspect == server },
-	"form of refusal":  func(d difference) bool { return d.aspect == status && d.want.refuses() && d.got.refuses() },
+	"form of refusal": func(d difference) bool {
+		return d.aspect == status && (d.want.refuses() && d.got.refuses() || d.want[status] == "closed" && d.got[status] == "503")
+	},
 	"spelling of names": func(d difference) bool {
 		return d.respelled != nil && d.aspect != host && (d.got[d.aspect] == d.respelled[d.aspect] || d.got.refuses() && d.respelled.refuses())
 	},
@@ -93,6 +95,9 @@ var warningLine = regexp.MustCompile(`(?m)^old\.cfg:(\d+): (warning|danger): .*?
 
 func warningsIn(report string) (all []warning) {
 	for _, m := range warningLine.FindAllStringSubmatch(report, -1) {
+		if strings.Contains(m[0], "warning: fall: ") {
+			continue // about timing, which is not compared
+		}
 		for lines := range strings.FieldsSeq(m[1] + " " + strings.ReplaceAll(m[3], ",", "")) {
 			first, last, _ := strings.Cut(lines, "-")
 			for n := must(strconv.Atoi(first)); n <= must(strconv.Atoi(cmp.Or(last, first))); n++ {

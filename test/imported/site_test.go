@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,6 +35,10 @@ type site struct {
 	servers          map[string]*standIn
 	haproxy, pen     balancer
 	imported, report string // the output of the import
+
+	// checksDue is closed while the test waits for checks. At other times the servers delay their
+	// check pages, which would take most of the CPU time.
+	checksDue atomic.Pointer[chan struct{}]
 }
 
 type balancer struct {
@@ -54,6 +59,7 @@ func newSite(t *testing.T, f *file) *site {
 	s.pen = balancer{front: s.block.Host(2), statistics: s.block.Addr(2, rig.ControlPort)}
 	t.Cleanup(s.explain)
 	s.writeLists()
+	s.delayChecks()
 	s.startServers()
 
 	rig.WriteFile(t, s.dir, "global.cfg", "global\nnbthread 1\nmaxconn 200\nstats socket "+s.haproxy.statistics+"\n")
@@ -66,7 +72,7 @@ func newSite(t *testing.T, f *file) *site {
 	runPen(t, s.dir, 0, rig.AsRoot("--check", "-F", "pen.conf")...)
 	s.pen.Process = rig.Start(t, s.dir, pen(t), rig.AsRoot("-f", "-F", "pen.conf")...)
 	s.await(s.pen, func() bool { return strings.Contains(s.pen.Stderr(), "pen serves") })
-	s.await(s.haproxy, s.haproxyHasJudged)
+	s.await(s.haproxy, func() bool { _, err := rig.Ask(s.haproxy.statistics, "show info"); return err == nil })
 	return s
 }
 
@@ -95,7 +101,7 @@ func (s *site) startServers() {
 	config := &tls.Config{Certificates: []tls.Certificate{must(tls.X509KeyPair(pair, pair))}}
 	for _, b := range s.backends {
 		for _, n := range b.servers {
-			v := &standIn{name: fmt.Sprint("s", n), addr: s.block.Addr(n, serverPort), backend: b, tls: config}
+			v := &standIn{name: fmt.Sprint("s", n), addr: s.block.Addr(n, serverPort), backend: b, tls: config, checksDue: &s.checksDue}
 			s.servers[v.name] = v
 			v.setHealth(s.t, 200)
 			s.t.Cleanup(func() { v.setHealth(s.t, stopped) })
@@ -114,15 +120,13 @@ var riseOrFall = regexp.MustCompile(`health_(?:rise|fall) (\d+)`)
 
 // settle waits until both balancers have judged the servers as they are now.
 func (s *site) settle() {
-	defer s.await(s.haproxy, s.haproxyHasJudged)
 	needed := 0
 	for _, m := range riseOrFall.FindAllStringSubmatch(s.imported, -1) {
 		needed = max(needed, must(strconv.Atoi(m[1]))+2) // one may be under way, and one counted but not applied
 	}
-	if needed == 0 {
-		return
-	}
 	before := s.checksOfPen()
+	close(*s.checksDue.Load())
+	defer s.delayChecks()
 	time.Sleep(time.Duration(needed) * checkInterval) // to ask sooner would only cost CPU time
 	s.await(s.pen, func() bool {
 		for name, n := range s.checksOfPen() {
@@ -132,7 +136,10 @@ func (s *site) settle() {
 		}
 		return true
 	})
+	s.await(s.haproxy, s.haproxyHasJudged)
 }
+
+func (s *site) delayChecks() { s.checksDue.Store(new(make(chan struct{}))) }
 
 // haproxyHasJudged reports whether the last check of each server has seen its present health, and
 // no server is between up and down.

@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"crypto/tls"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -80,15 +79,20 @@ func sendAll(all []request, front string) []outcome {
 	return outcomes
 }
 
-// send makes the request at a balancer's address.
+// send makes the request at a balancer's address. It tries again after a late close: pen limits the
+// time for a handshake or a PROXY header, which a stalled client can miss.
 func (r request) send(front string) outcome {
-	o := outcome{}
-	if err := r.exchange(front, o); errors.Is(err, os.ErrDeadlineExceeded) {
-		return outcome{status: "hangs"}
-	} else if err != nil {
-		return outcome{status: "closed"}
+	for try := 1; ; try++ {
+		o, began := outcome{}, time.Now()
+		switch err := r.exchange(front, o); {
+		case err == nil:
+			return o
+		case os.IsTimeout(err):
+			return outcome{status: "hangs"}
+		case time.Since(began) < time.Second, try == 5:
+			return outcome{status: "closed"}
+		}
 	}
-	return o
 }
 
 func (r request) exchange(front string, o outcome) error {
@@ -155,7 +159,8 @@ type standIn struct {
 	backend    *backend
 	tls        *tls.Config
 	listener   net.Listener
-	health     atomic.Int32 // the status of its check page
+	health     atomic.Int32                   // the status of its check page
+	checksDue  *atomic.Pointer[chan struct{}] // see site
 }
 
 func (s *standIn) setHealth(t *testing.T, health int32) {
@@ -213,6 +218,10 @@ func (s *standIn) serve(c net.Conn) {
 	}
 	code := int32(http.StatusOK)
 	if r.RequestURI == checkPage {
+		select {
+		case <-*s.checksDue.Load():
+		case <-time.After(5 * time.Second):
+		}
 		code = s.health.Load()
 	}
 	body := pageText(code)
