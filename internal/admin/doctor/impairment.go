@@ -19,8 +19,8 @@ func (d *Doctor) impairment(ctx context.Context, question string) string {
 		return ""
 	}
 	for _, m := range d.others() {
-		// A drained node that still serves counts, or its drain would move the clients here.
-		if rival := m.Eligible || m.Announcing || m.Drained && m.Holding; !m.Alive || !rival {
+		// A holder counts even if it is drained or impaired, or that would move its clients here.
+		if rival := m.Eligible || m.Announcing || m.Holding; !m.Alive || !rival {
 			continue
 		}
 		theirs, err := d.impairmentsOf(ctx, m.ID.String(), question)
