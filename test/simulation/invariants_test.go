@@ -56,7 +56,11 @@ func (s *site) judgeAnswers() {
 		s.splitAt = time.Now()
 	}
 	all := s.all((*machine).answers)
-	s.demand(oneHolder, len(all) < 2 || s.is("anycast") || time.Since(s.splitAt) < reunion, "%v answer", all)
+	overlap := reunion
+	if s.any(func(m *machine) bool { return m.answers() && m.isolated }) {
+		overlap = holdTime
+	}
+	s.demand(oneHolder, len(all) < 2 || s.is("anycast") || time.Since(s.splitAt) < overlap, "%v answer", all)
 	for _, m := range all {
 		s.demand(checkBound, !s.tracks() || time.Since(m.lastPass) <= trackBound, "%s answers although its check fails", m)
 	}

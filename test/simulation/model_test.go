@@ -41,7 +41,8 @@ const (
 	trackBound = 5*time.Second + time.Second // reference.md, "Time to release the address", with the longest timing
 	lonelyWait = 30 * time.Second            // of a node that starts alone
 	reunion    = 2 * time.Second             // for a pair to hear each other again
-	// reaction covers an election, `resolve`, the servers' checks and a standby's tests of them.
+	holdTime   = 3 * time.Second             // of a pair's holder without its gateway, with the longest timing
+	// reaction is the 15 s in which a standby notices lost servers, plus `resolve` and `health_interval`.
 	reaction = 25 * time.Second
 	// longestPause is that between two moves for a fault, and between checks of a failed provider.
 	longestPause = 5 * time.Minute
