@@ -122,6 +122,9 @@ func (s *site) dropBroken() (broken []*session) {
 		if c.works() {
 			return false
 		}
+		if s.sleep(clientTimeout); c.works() { // a retransmission, in case a transfer was under way
+			return false
+		}
 		c.close()
 		broken = append(broken, c)
 		return true
