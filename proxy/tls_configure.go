@@ -39,6 +39,9 @@ func (p *Proxy) CanKeepTLS(sv *state.Service) bool {
 // CertificateFiles returns the files that a service's ssl_certificate stands for on this machine.
 func CertificateFiles(sv *state.Service) []string { return certs.Files(&sv.TLS) }
 
+// UnusableCertificates returns those of CertificateFiles that cannot be loaded, with the reason.
+func UnusableCertificates(sv *state.Service) map[string]error { return certs.Unusable(&sv.TLS) }
+
 // CertificateAndKeyFiles is CertificateFiles with the key files beside them, but not that of ssl_key.
 func CertificateAndKeyFiles(sv *state.Service) []string {
 	return append(certs.Files(&sv.TLS), certs.KeyFiles(&sv.TLS)...)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,13 +22,15 @@ func renewalTime(c *x509.Certificate) time.Duration {
 	return min(14*24*time.Hour, c.NotAfter.Sub(c.NotBefore)/3)
 }
 
-// expiringCertificates finds certificates that have expired or expire soon.
-func expiringCertificates(m *machine) (all []facts.Problem, err error) {
+// certificateProblems finds certificates that cannot be loaded, have expired or expire soon.
+func certificateProblems(m *machine) (all []facts.Problem, err error) {
 	var files []string
 	if m.local.Web != "" && m.local.WebCert != "" {
 		files = append(files, m.local.WebCert)
 	}
+	unusable := map[string]error{}
 	for _, s := range m.view.Services {
+		maps.Copy(unusable, proxy.UnusableCertificates(s))
 		files = append(files, proxy.CertificateFiles(s)...)
 		if s.TLS.SNIPath != "" {
 			named, _ := filepath.Glob(filepath.Join(s.TLS.SNIPath, "*.crt"))
@@ -37,6 +40,14 @@ func expiringCertificates(m *machine) (all []facts.Problem, err error) {
 	slices.Sort(files)
 	var errs []error
 	for _, name := range slices.Compact(files) {
+		if err := unusable[name]; err != nil {
+			all = append(all, facts.Problem{
+				Text: err.Error(),
+				Why:  "pen cannot load this certificate, so its clients get an older one or that of another name",
+				Fix:  "repair or replace " + name + ", then penctl reload",
+			})
+			continue
+		}
 		cert, err := firstCertificate(name)
 		if err != nil {
 			if !errors.Is(err, fs.ErrPermission) { // reported by unreadableFiles

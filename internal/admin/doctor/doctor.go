@@ -92,7 +92,7 @@ var machineChecks = []check{
 	{name: "announce", run: announceFails},
 	{name: "bgp session", run: untrackedSession},
 	{name: "survive", run: cannotSurvive},
-	{name: "certificates", run: expiringCertificates},
+	{name: "certificates", run: certificateProblems},
 }
 
 // Examine checks this node, and at all others of its cluster.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -49,6 +50,22 @@ func KeyFiles(settings *state.TLS) (names []string) {
 		}
 	}
 	return names
+}
+
+// Unusable returns why certificates of ssl_certificate cannot be loaded now, by file. It passes those
+// that may only be out of reach, as after dropping privileges or in a chroot.
+func Unusable(settings *state.TLS) map[string]error {
+	bad := map[string]error{}
+	all, _ := listSources(settings, nil)
+	for _, src := range all {
+		if src.certificate == "" {
+			continue
+		}
+		if _, _, err := src.pair(); err != nil && !errors.Is(err, fs.ErrPermission) && (src.found || !errors.Is(err, fs.ErrNotExist)) {
+			bad[src.certificate] = err
+		}
+	}
+	return bad
 }
 
 // listSources returns the files of each certificate of ssl_certificate, as far as it can despite an
