@@ -50,7 +50,7 @@ func (p Path) String() string {
 func (p Path) Matches(path []byte) bool {
 	n := len(p.Prefix)
 	if p.Kind == PathExact {
-		return string(path) == p.Prefix || len(path) == 0 && n == 1 // http://host is http://host/
+		return string(path) == p.Prefix
 	}
 	if len(path) < n+len(p.Suffix) || string(path[:n]) != p.Prefix {
 		return false

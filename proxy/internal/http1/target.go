@@ -10,9 +10,11 @@ import (
 type Target struct {
 	Method []byte
 	Host   []byte // without a port; empty: none is named
-	Path   []byte // begins with a slash; empty: there is none, as with CONNECT
+	Path   []byte // begins with a slash; empty: there is none, as with CONNECT and OPTIONS *
 	Query  []byte // with its question mark
 }
+
+var rootPath = []byte("/")
 
 // TargetOf reads a head that a RequestParser has passed on.
 func TargetOf(head []byte) (t Target) {
@@ -24,15 +26,18 @@ func TargetOf(head []byte) (t Target) {
 			break
 		}
 	}
+	absolute := false
 	if uri[0] != '/' {
-		_, absolute, ok := bytes.Cut(uri, []byte("://"))
-		if uri = nil; ok {
-			t.Host, uri = cutBefore(absolute, "/?#")
+		if _, uri, absolute = bytes.Cut(uri, []byte("://")); absolute {
+			t.Host, uri = cutBefore(uri, "/?#")
 		}
 	}
 	_, port := cutBefore(t.Host[bytes.IndexByte(t.Host, ']')+1:], ":")
 	t.Method, t.Host = method, t.Host[:len(t.Host)-len(port)]
 	t.Path, t.Query = cutBefore(uri, "?#")
+	if absolute && len(t.Path) == 0 { // http://host is http://host/
+		t.Path = rootPath
+	}
 	return t
 }
 

@@ -11,7 +11,8 @@ import (
 var targets = map[string]string{ // host, path, query, and where it is redirected to
 	"GET /a/b?c=/d HTTP/1.1\r\nX: y\r\nhOST: \ta.test:80": "a.test /a/b ?c=/d 301 https://a.test/a/b?c=/d",
 	"PUT /a#b HTTP/1.1\r\nHost: [::1]:8080":               "[::1] /a #b 308 https://[::1]/a#b",
-	"GET http://a.test:81?x HTTP/1.0":                     "a.test  ?x 301 https://a.test?x",
+	"GET http://a.test:81?x HTTP/1.0":                     "a.test / ?x 301 https://a.test/?x",
+	"OPTIONS * HTTP/1.0":                                  "  ",
 	"GET /?u=http://b.test/ HTTP/1.1\r\nHost: a.test":     "a.test / ?u=http://b.test/ 301 https://a.test/?u=http://b.test/",
 	"GET @b.test HTTP/1.1\r\nHost: a.test":                "a.test   301 https://a.test",
 	"GET / HTTP/1.1\r\nHost: a.test@b.test":               "a.test@b.test / ",

@@ -4,6 +4,7 @@ package route
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -68,7 +69,7 @@ func (t *Table) Find(host, urlPath []byte) (m Match, ambiguous bool) {
 		return m, false
 	}
 	return m, !allReadings(string(urlPath), func(reading string) bool {
-		if t.find(name, []byte(reading)) != m {
+		if t.find(name, []byte(cmp.Or(reading, "/"))) != m { // //host is //host/
 			return false
 		}
 		if m.Strip == 0 {

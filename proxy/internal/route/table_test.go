@@ -39,7 +39,7 @@ func TestExactPathsAndWildcards(t *testing.T) {
 	}
 	table := New(routes)
 	for url, want := range map[string]Match{
-		"": {"*=/", 0}, "/": {"*=/", 0}, "/api": {"*=/api", 4}, "/api/": {"*/api", 4}, "/apiary/x": {"*/api*", 0}, "/api../x": {"*/api*", 0},
+		"": {"*", 0}, "/": {"*=/", 0}, "/api": {"*=/api", 4}, "/api/": {"*/api", 4}, "/apiary/x": {"*/api*", 0}, "/api../x": {"*/api*", 0},
 		"/api/a/b.php": {"*/api/*.php", 4}, "/api.php": {"*/api*", 0}, "/a/.php": {"*/*.php", 0}, "/a.inc.php": {"*/*.inc.php", 0},
 		"/a.php/b": {"*", 0}, "/dir": {"*", 0}, "/dir/": {"*/dir/*", 4}, "/aba": {"*", 0}, "/abba": {"*/ab*ba", 0},
 		"/up": {"*", 0}, "/up/": {"*=/up/", 3}, "a.test/api": {"a.test", 0}, "/a%20b.php": {"*/*.php", 0},
@@ -49,7 +49,7 @@ func TestExactPathsAndWildcards(t *testing.T) {
 			t.Errorf("%s takes %v, ambiguous %v; want %v", url, got, ambiguous, want)
 		}
 	}
-	for path := range strings.FieldsSeq(`// /x/.. /up/. /up%2f /up// /a.ph%70 /a%2ephp /%61piary /apiary/../x /api/../a.php /api/../api/a.php /dir\x`) {
+	for path := range strings.FieldsSeq(`// //host /x/.. /up/. /up%2f /up// /a.ph%70 /a%2ephp /%61piary /apiary/../x /api/../a.php /api/../api/a.php /dir\x`) {
 		if got, ambiguous := table.Find(nil, []byte(path)); !ambiguous {
 			t.Errorf("%s takes %v, want it to be ambiguous", path, got)
 		}
