@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"pen/internal/host/program"
 )
 
 // Many tracked scripts watch the balancer that pen replaces. Such a check would fail on all nodes,
@@ -65,8 +67,8 @@ func (k *keepalived) withoutBalancer(b *block, argv []string) []string {
 	if rest == nil {
 		return nil
 	}
-	program := programOf(rest)
-	script, found := scriptText(program)
+	file := programOf(rest)
+	script, found := scriptText(file)
 	text := strings.Join(rest, " ") + "\n" + script
 	switch lost := k.asksLostPage(text); {
 	case k.mentionsBalancer(path.Base(rest[0])), lost && onlyAsksNetwork(rest):
@@ -75,22 +77,16 @@ func (k *keepalived) withoutBalancer(b *block, argv []string) []string {
 		return nil
 	case k.mentionsBalancer(text), lost:
 		k.notes.add(danger, b.at, b.subject(2), "it refers to the old balancer: if it fails without that, no node takes the addresses")
-	case !found && len(k.haproxy) > 0 && path.IsAbs(program) && !onlyAsksNetwork(rest):
+	case !found && len(k.haproxy) > 0 && path.IsAbs(file) && !onlyAsksNetwork(rest):
 		k.notes.add(danger, b.at, b.subject(2), "the program cannot be read here: if it fails without haproxy, no node takes the addresses")
 	}
 	return rest
 }
 
-var launcher = regexp.MustCompile(`^((ba|da|k|z)?sh|python[\d.]*|perl|ruby|env|sudo|timeout|nice)$`)
-
 // programOf returns the file that does the work of a command, such as the script in `bash FILE`.
 func programOf(argv []string) string {
-	if launcher.MatchString(path.Base(argv[0])) {
-		for _, arg := range argv[1:] {
-			if file, _, _ := strings.Cut(arg, " "); path.IsAbs(file) && !launcher.MatchString(path.Base(file)) {
-				return file
-			}
-		}
+	if files, _ := program.Files(argv); len(files) > 0 {
+		return files[len(files)-1]
 	}
 	return argv[0]
 }

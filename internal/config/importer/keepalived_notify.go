@@ -10,6 +10,7 @@ import (
 
 	"pen/internal/config"
 	host "pen/internal/host/instance"
+	"pen/internal/host/program"
 )
 
 // keepalived runs a program for each event, with arguments of its own; pen runs one program for all
@@ -38,6 +39,8 @@ func (k *keepalived) hook(s *block, kind, name string, priority int) bool {
 		return true
 	}
 	k.notifyUsers = append(k.notifyUsers, k.userOf(s, named))
+	files, others := program.Files(argvOf(command))
+	k.warnUnchecked(s.at, append(files, others...)) // pen sees only the script that calls them
 	if only == "" {
 		for _, role := range roles {
 			k.to.hooks = append(k.to.hooks, hook{s.at, role.pen, command + " " + shellLine(kind, name, role.keepalived, strconv.Itoa(priority))})

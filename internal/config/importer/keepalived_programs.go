@@ -125,6 +125,13 @@ func (k *keepalived) userOf(s *block, named []string) runAs {
 	return runAs{s.at, named[0]}
 }
 
+// warnUnchecked names programs that run as another user although pen cannot check who may write them.
+func (k *keepalived) warnUnchecked(at config.Pos, programs []string) {
+	for _, name := range programs {
+		k.notes.add(missing, at, name, "pen does not check who can change what runs here: make sure that only root can")
+	}
+}
+
 // runAsLine returns the line for the one user that all programs of a kind have in pen. No program
 // becomes root's that was not before.
 func (k *keepalived) runAsLine(keyword string, all []runAs) []line {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"pen/internal/host/program"
 )
 
 // tracked is an entry of track_script, track_process or track_interface.
@@ -66,6 +68,12 @@ func (k *keepalived) tracks() {
 		between := t.kind == "track_interface" && t.of != nil && t.arg(0) == t.of.link
 		if strict = strict || weight == 0 && !between; weight != 0 {
 			weighted = append(weighted, t)
+		}
+	}
+	for _, l := range k.to.tracks {
+		if l.words[1] == "exec" && len(k.trackUsers) > 0 {
+			_, others := program.Files(l.words[2:])
+			k.warnUnchecked(l.at, others)
 		}
 	}
 	k.trackPace()

@@ -168,11 +168,18 @@ func (j *job) run(ctx context.Context, change notify.Change, out io.Writer) erro
 	return program.Run(ctx, c)
 }
 
-// command returns the program of e and its user, if nobody else could have changed that program.
+// command returns the program of e and its user, if nobody else could have changed that program
+// or its script.
 func (e entry) command() (*program.Command, error) {
 	user, err := program.LookupUser(e.user)
 	if err == nil {
 		err = checkWriters(e.file, user.UID)
+	}
+	files, _ := program.Files(append([]string{e.file}, e.args...))
+	for _, file := range files {
+		if err == nil && file != e.file {
+			err = checkWriters(file, user.UID)
+		}
 	}
 	if err == nil {
 		err = program.Check(e.file)

@@ -119,6 +119,17 @@ func TestOnlyRootMayBeAbleToWrite(t *testing.T) {
 	}
 }
 
+func TestScriptOfAnInterpreterIsChecked(t *testing.T) {
+	s := newSite(t, "true", patient)
+	s.shell("cp sub/run sh; : >script")
+	e := entry{user: "root", file: s.dir + "/sh", args: []string{"-e", s.dir + "/script", "/dev/null"}}
+	_, err := e.command()
+	wants(t, err, "")
+	s.shell("chmod o+w script")
+	_, err = e.command()
+	wants(t, err, "chmod go-w "+s.dir+"/script")
+}
+
 func TestEntriesLastUntilAReload(t *testing.T) {
 	s := newSite(t, "true", patient)
 	wants(t, s.Prepare(t.Context(), s.local), "")
