@@ -57,7 +57,9 @@ var harmlessDifferences = map[string]func(difference) bool{
 	"spelling of names": func(d difference) bool {
 		return d.respelled != nil && d.aspect != host && (d.got[d.aspect] == d.respelled[d.aspect] || d.got.refuses() && d.respelled.refuses())
 	},
-	"failed connects": func(difference) bool { return false }, // clients come only after the checks have settled
+	"query at `monitor-uri`": func(difference) bool { return false }, // no client sends one
+	"6to4 clients":           func(difference) bool { return false }, // there are none
+	"failed connects":        func(difference) bool { return false }, // clients come only after the checks have settled
 }
 
 func harmlessInManual(t *testing.T) (tolerated []func(difference) bool) {

@@ -187,11 +187,13 @@ func parseNetwork(text string) (netip.Prefix, bool) {
 var mappedIPv4 = netip.MustParsePrefix("::ffff:0:0/96")
 
 // matchedBy returns the clients in a network. haproxy also looks for IPv4 clients in IPv6 networks,
-// by their mapped address.
+// by their mapped address, and reads the client ::1 as 0.0.0.1.
 func matchedBy(n netip.Prefix) []netip.Prefix {
 	switch {
 	case n.Addr().Is4In6():
 		return []netip.Prefix{netip.PrefixFrom(n.Addr().Unmap(), n.Bits()-mappedIPv4.Bits())}
+	case n.Contains(netip.AddrFrom4([4]byte{3: 1})):
+		return []netip.Prefix{n, netip.PrefixFrom(netip.IPv6Loopback(), 128)}
 	case n.Overlaps(mappedIPv4):
 		return []netip.Prefix{n, netip.PrefixFrom(netip.IPv4Unspecified(), 0)}
 	}

@@ -112,7 +112,13 @@ func (p *proxy) readTest(s *statement, args []string) *test {
 				}
 				lines = []string{"0.0.0.0"} // no client has it, and it shows where the addresses belong
 			}
-			values, args = append(values, lines...), args[1:]
+			for _, line := range lines {
+				value := strings.TrimSpace(line)
+				if values = append(values, value); value != line && t.sample >= ofPath {
+					p.h.notes.add(danger, s.at, strconv.Quote(line), "this entry matches now, but its trailing blanks kept it from matching in haproxy: remove the entry or the blanks, and import again")
+				}
+			}
+			args = args[1:]
 		case flag != "-n" && flag != "--":
 			return &test{}
 		}
@@ -156,6 +162,9 @@ func (t *test) add(method, value string, ignoreCase bool) bool {
 	patterns := patternsOf(method, value, ignoreCase || t.sample.isName())
 	for _, p := range patterns {
 		if t.sample.isName() {
+			if strings.HasPrefix(p.text, ":") { // only a port, which routes ignore
+				return false
+			}
 			t.addName(p, method)
 			continue
 		}

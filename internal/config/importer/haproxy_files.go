@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"unicode"
 )
 
 // listFile returns the lines of a file that s names, without comments, or reports that it cannot. A
@@ -22,7 +23,7 @@ func (h *haproxy) listFile(s *statement, name string) (lines []string, ok bool) 
 	}
 	h.notes.add(needless, s.at, name, "its entries are copied, so later changes belong in the new file")
 	for _, line := range list.lines {
-		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+		if line = strings.TrimLeftFunc(strings.TrimRight(line, "\r"), unicode.IsSpace); line != "" && line[0] != '#' {
 			lines = append(lines, line)
 		}
 	}

@@ -117,6 +117,9 @@ func (p *proxy) readRule(s *statement) *rule {
 		ok = r.readBackend(s.arg(1))
 	case r.stage == atMonitor:
 		r.answer, condition, ok = "respond 200", []string{"if", "{", "path", s.arg(1), "}"}, true
+		if s.arg(1) == "/" { // no other path is likely to be the application's as well
+			r.note(danger, "routes ignore the query, so requests such as /?page=2 no longer reach the servers: give the monitor its own path")
+		}
 	case refuses[action], action == "return":
 		ok = r.readResponse(action, args)
 	case action == "redirect":

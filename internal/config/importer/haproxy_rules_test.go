@@ -57,6 +57,10 @@ func TestFormsOfConditions(t *testing.T) {
 		{"loop", "use_backend b if { hdr_beg(host) w }; default_backend c; backend c; redirect location https://w.org/ code 301", []string{"redirect to https://w.org/ 302\n", "may loop"}},
 		{"too many services", redirects.String() + "http-request deny if { path /x }", []string{"route * a\n", "route *=/x f-403\n", "256 services"}},
 		{"all of IPv6", "http-request deny if { path /x } { src ::/0 }", []string{"route *=/x f-403\n", "!danger"}},
+		{"all of IPv4", "http-request deny unless { src 0.0.0.0/0 }", []string{"permit ::1\n", "deny ::/0\n", "!danger"}},
+		{"port without a name", "http-request deny if { hdr_end(host) :80 }", []string{"!respond", "danger: http-request deny"}},
+		{"monitor with a query", "monitor-uri /up?x", []string{"danger: monitor-uri"}},
+		{"monitor at the root", "monitor-uri /", []string{"danger: monitor-uri: routes ignore the query"}},
 		{"mapped address", "http-request deny if { src ::ffff:10.0.0.0/104 } !{ src 10.1.0.0/16 }", []string{"permit 10.1.0.0/16\nacl f deny 10.0.0.0/8\n", "!danger"}},
 		{"wildcard mask", "http-request deny if { path /x } !{ src 10.0.0.0/0.0.0.255 }", []string{"route *=/x f-403\n", "danger: http-request deny"}},
 		{"address that ends in zeros", "bind 10.0.0.0:81", []string{"listen 10.0.0.0:81\n"}},
@@ -72,13 +76,14 @@ func TestFormsOfConditions(t *testing.T) {
 
 func TestListsAndCertificatesInFiles(t *testing.T) {
 	dir := t.TempDir()
-	for name, text := range map[string]string{"friends": "# office\n10.0.0.0/8\r\n\n ::1\n", "certs": "a.pem\nb.pem\n", "strict": "a.pem [verify required] a.org\n"} {
+	for name, text := range map[string]string{"friends": "# office\n10.0.0.0/8\r\n\n ::1\n", "names": "a.org\r\nb.org \n", "certs": "a.pem\nb.pem\n", "strict": "a.pem [verify required] a.org\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, c := range []translation{
 		{"addresses", "; tcp-request connection reject unless { src -f friends }", []string{"acl l permit ::1\nacl l permit 10.0.0.0/8\n", "!warning"}},
+		{"trailing blank", "; mode http; http-request deny if { hdr(host) -f names }", []string{"route b.org l-403\n", `danger: "b.org ": `}},
 		{"missing addresses", "; tcp-request connection reject unless { src -f gone }", []string{"acl l permit 0.0.0.0\n", "danger: "}},
 		{"certificates", "ssl crt certs.d/ crt-list certs crt c.pem", []string{"ssl_certificate certs.d/ a.pem b.pem c.pem\n", "!warning"}},
 		{"client certificates for one name", "ssl crt-list strict", []string{"danger: crt-list"}},

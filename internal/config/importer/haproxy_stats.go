@@ -41,12 +41,18 @@ func (h *haproxy) statsPage(to *setup, p *proxy) {
 	}
 }
 
+const pageIsForwarded = "requests for this page now go to the servers, if any, since pen serves it only on a separate port: "
+
 // lostStatsPages reports pages that share their port with a service.
 func (h *haproxy) lostStatsPages() {
 	for _, p := range h.proxies {
 		for _, s := range p.stats {
-			if p.inFile && s.arg(0) == "stats" && p.http() {
-				h.notes.add(missing, s.at, "stats", "the status page needs a port of its own: add `web PORT`")
+			switch {
+			case !p.inFile || !p.http():
+			case s.arg(0) != "stats":
+				h.notes.add(danger, s.at, s.arg(2), pageIsForwarded+"add `metrics PORT`")
+			default:
+				h.notes.add(danger, s.at, "stats", pageIsForwarded+"add `web PORT`")
 			}
 		}
 	}
