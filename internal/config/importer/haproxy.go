@@ -69,12 +69,12 @@ func (h *haproxy) line(s *statement) {
 	case h.ignored == "peers":
 		h.peer(s)
 	case h.ignored == "resolvers" && name == "nameserver":
-		h.notes.add(danger, s.at, name, "pen asks the name servers of the system: see to it that they know the servers' names")
+		h.notes.add(danger, s.at, name, "pen uses the system's name servers: make sure that they resolve the servers' names")
 	case h.ignored != "":
 		t := ignoredSections[h.ignored]
 		h.notes.add(t.severity, s.at, h.ignored, t.text)
 	default:
-		h.notes.mistake(s.pos(0), "%q stands before the first section, expected global, defaults, frontend, backend or listen", name)
+		h.notes.mistake(s.pos(0), "%q comes before the first section, expected global, defaults, frontend, backend or listen", name)
 	}
 }
 

@@ -119,7 +119,7 @@ func (f *frontend) decideForAll(rules []*rule, q request) decision {
 				}
 			}
 		case f.reads && (d.answer != forbidden || main.isRefusal()):
-			d.by.report(missing, "clients that are refused for their address get another status now")
+			d.by.report(missing, "clients that are refused for their address now get a different status")
 		}
 	}
 	switch {

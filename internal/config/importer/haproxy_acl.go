@@ -172,7 +172,7 @@ func (t *test) add(method, value string, ignoreCase bool) bool {
 		if t.patterns = append(t.patterns, p); ignoreCase && strings.ToLower(p.text) != strings.ToUpper(p.text) {
 			p.text = strings.ToLower(p.text)
 			t.patterns = append(t.patterns, p)
-			t.inexact = "routes compare paths in their case, so /API is not /api: add a `route` for each other spelling that matters"
+			t.inexact = "paths in routes are case-sensitive, so /API is not /api: add a `route` for each other spelling that matters"
 		}
 	}
 	return len(patterns) > 0
@@ -190,7 +190,7 @@ func (t *test) addName(p pattern, method string) {
 	isDomain := strings.Contains(strings.Trim(name, "."), ".") && name[0] != '-' && isRoute(strings.Trim(name, "."))
 	if !p.routable && isDomain && (p.end || method == "dom") {
 		p.routable = true
-		t.inexact = "the routes match this domain and the names below it, and haproxy also other names that contain it: add a `route` for each that matters"
+		t.inexact = "the routes match this domain and its subdomains, and haproxy also other names that contain it: add a `route` for each that matters"
 	}
 	t.patterns = append(t.patterns, p)
 }

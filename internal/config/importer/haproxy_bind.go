@@ -45,7 +45,7 @@ func (p *proxy) listeners() (all []listener) {
 	all = p.joinFamilies(all)
 	for _, l := range all {
 		if l.v6only {
-			p.h.notes.add(danger, l.from.at, "v6only", "::: takes clients of IPv4, too: name an IPv6 address in `listen`")
+			p.h.notes.add(danger, l.from.at, "v6only", "::: also accepts IPv4 clients: name an IPv6 address in `listen`")
 		}
 	}
 	return all
@@ -56,7 +56,7 @@ func (p *proxy) addresses(s *statement, text string) (all []listener) {
 	host, port, ok := splitAddress(text)
 	switch {
 	case !ok:
-		p.h.notes.add(danger, s.at, s.subject(2), "pen listens on TCP and UDP ports and Unix sockets, and on nothing else")
+		p.h.notes.add(danger, s.at, s.subject(2), "pen listens only on TCP ports, UDP ports and Unix sockets")
 		return nil
 	case strings.HasPrefix(host, "/"):
 		return []listener{{listen: host}}
@@ -71,7 +71,7 @@ func (p *proxy) addresses(s *statement, text string) (all []listener) {
 		return nil
 	}
 	if last-first >= state.MaxServices {
-		p.h.notes.add(danger, s.at, s.subject(2), fmt.Sprintf("each port is a service, of which %d are the most: `dsr_if` with `listen ADDRESS` passes all ports on", state.MaxServices))
+		p.h.notes.add(danger, s.at, s.subject(2), fmt.Sprintf("each port is a service, and the limit is %d services: `dsr_if` with `listen ADDRESS` forwards all ports", state.MaxServices))
 		return nil
 	}
 	for n := first; n <= last; n++ {
@@ -164,7 +164,7 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 			}
 		case "npn", "proto":
 			if strings.Contains(value, "h2") {
-				h.notes.add(missing, s.at, option+" "+value, "clients choose HTTP/2 in the handshake of TLS: see `ssl_alpn`")
+				h.notes.add(missing, s.at, option+" "+value, "clients choose HTTP/2 in the TLS handshake: see `ssl_alpn`")
 			}
 		case "crl-file", "crt-ignore-err", "ca-ignore-err", "generate-certificates", "ca-sign-file", "strict-sni", "accept-netscaler-cip", "namespace", "interface",
 			"mode", "user", "group", "uid", "gid":
@@ -192,14 +192,14 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 var bindFlags = words("defer-accept tfo transparent v4v6 v6only allow-0rtt no-alpn no-ca-names no-sslv3 no-tls-tickets no-tlsv10 no-tlsv11 prefer-client-ciphers " +
 	"force-sslv3 force-tlsv10 force-tlsv11 quic-force-retry tls-tickets")
 
-const ownSocket = "a socket gets the rights that the umask of pen leaves: see UMask= of its service"
+const ownSocket = "pen's umask sets a socket's permissions: see UMask= in its systemd unit"
 
 // bindMissing says what to do instead of options without an equal.
 var bindMissing = map[string]string{
-	"crl-file": "pen reads no lists of revoked certificates: use certificates that do not last long", "crt-ignore-err": "pen takes no certificate that is not good",
-	"ca-ignore-err": "pen takes no certificate that is not good", "generate-certificates": "pen makes no certificates",
-	"ca-sign-file": "pen makes no certificates", "strict-sni": "clients that ask for another name get the certificate of the service",
-	"accept-netscaler-cip": "pen knows the PROXY protocol: set it on the NetScaler, and see proxy_in",
+	"crl-file": "pen does not read revocation lists: use short-lived certificates", "crt-ignore-err": "pen always rejects invalid certificates",
+	"ca-ignore-err": "pen always rejects invalid certificates", "generate-certificates": "pen does not generate certificates",
+	"ca-sign-file": "pen does not generate certificates", "strict-sni": "clients that ask for another name get the certificate of the service",
+	"accept-netscaler-cip": "pen supports only the PROXY protocol: enable it on the NetScaler, and see proxy_in",
 	"mode":                 ownSocket, "user": ownSocket, "group": ownSocket, "uid": ownSocket, "gid": ownSocket,
 	"namespace": "pen listens in the namespace in which it runs", "interface": "name the interface's address in `listen`",
 }

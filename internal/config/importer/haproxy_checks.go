@@ -78,7 +78,7 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 		case o.checked:
 		case !c.onlyConnects() && isLastResort(servers, i):
 			if o.emergency = true; o.sticky {
-				h.notes.add(danger, o.at, "backup", "a backup without a check becomes the `emergency` server, whose clients return when another server is back")
+				h.notes.add(danger, o.at, "backup", "a backup without a check becomes the `emergency` server, whose clients return when another server recovers")
 			}
 		default:
 			c.unchecked(h.notes, o.at)
@@ -133,7 +133,7 @@ func (h *haproxy) checkTransport(c *check, b backendServer) {
 	case kind == "tcp":
 		c.words[0] = "tls"
 	case !b.tls || !asClient:
-		h.notes.add(danger, b.at, "check-ssl", "this check does not begin with a TLS handshake, so it may fail on healthy servers: use `health tls`, or `health exec` with a program of yours")
+		h.notes.add(danger, b.at, "check-ssl", "this check does not begin with a TLS handshake, so it may fail on healthy servers: use `health tls`, or `health exec` with your own program")
 	}
 	if kind := c.words[0]; (kind == "https" || kind == "tls") && c.host != "" && (!b.tls || !asClient) {
 		if c.host == "localhost" { // few certificates have that name
@@ -195,7 +195,7 @@ func (h *haproxy) connectRules(c *check, rules []*statement) {
 	}
 }
 
-const plainRequest = "a check sends no body, and of your headers only Host: if the servers need more, `health exec` can ask a program of yours"
+const plainRequest = "a check sends no body, and of your headers only Host: if the servers need more, `health exec` can run your own check"
 
 var (
 	hostHeader  = regexp.MustCompile(`(?i)Host:\s*([^\s:]+)`)
@@ -284,7 +284,7 @@ func (h *haproxy) checkTiming(c *check, back *proxy, b backendServer) {
 		if n, err := strconv.Atoi(pair.text); err == nil {
 			*pair.to = repeats(n, seconds(b.from, cmp.Or(b.fastInterval, b.interval)), c.interval)
 		} else {
-			h.notes.mistake(b.at, "rise and fall: %q is no number", pair.text)
+			h.notes.mistake(b.at, "rise and fall: %q is not a number", pair.text)
 		}
 	}
 	fall, _ := strconv.Atoi(b.fall)

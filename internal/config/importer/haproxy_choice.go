@@ -12,14 +12,14 @@ func (h *haproxy) choice(s *service, back *proxy, servers []backendServer, cooki
 	balance, at := "roundrobin", back.at
 	if from := back.get("balance"); from != nil && len(from.words) > 1 {
 		if balance, at = from.arg(1), from.at; !balances[balance] {
-			h.notes.add(danger, at, "balance "+balance, "pen chooses by the client's address, or in turn, and not by what is asked for")
+			h.notes.add(danger, at, "balance "+balance, "pen balances by client address or round robin, not by the content of a request")
 			balance = "roundrobin"
 		}
 	}
 	back.get("hash-type")
 	sticks := h.memory(s, back)
 	if cookie && (sticks || balance == "source") {
-		h.notes.add(danger, at, "cookie", "a browser without the cookie gets a server in turn, or with `leastconn` by connections and weight: its address does not count")
+		h.notes.add(danger, at, "cookie", "a browser without the cookie gets a server by round robin, or with `leastconn` by connections and weight: its address is ignored")
 		if sticks, s.table = false, ""; balance == "source" {
 			balance = "roundrobin"
 		}
@@ -94,7 +94,7 @@ func (h *haproxy) memory(s *service, back *proxy) bool {
 		return remembered
 	}
 	if !remembered {
-		h.notes.add(needless, table.at, "stick-table", "what uses it is named where it stands")
+		h.notes.add(needless, table.at, "stick-table", "the lines that use it are reported separately")
 		return false
 	}
 	for i := 1; i+1 < len(table.words); i++ {

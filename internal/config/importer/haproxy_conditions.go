@@ -51,7 +51,7 @@ func (c *conditions) directive(h *haproxy, s *statement) bool {
 	case ".endif":
 		c.open = c.open[:len(c.open)-1]
 	case ".diag", ".notice", ".warning", ".alert":
-		h.notes.add(needless, s.at, name, "a message of haproxy")
+		h.notes.add(needless, s.at, name, "only prints a message in haproxy")
 	default:
 		h.notes.mistake(s.pos(0), "unknown directive %q", name)
 	}
@@ -79,7 +79,7 @@ func (h *haproxy) holds(s *statement) bool {
 	case isDefined && strings.IndexByte(name, ')') == len(name)-1:
 		_, holds = h.env.value(strings.TrimSuffix(name, ")"))
 	default:
-		h.notes.add(danger, s.at, s.arg(0), "nobody can tell here whether this holds: the lines up to the next branch are taken")
+		h.notes.add(danger, s.at, s.arg(0), "the import cannot evaluate this condition, and assumes that it is true")
 		return true
 	}
 	return holds != not

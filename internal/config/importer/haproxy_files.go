@@ -18,7 +18,7 @@ func (h *haproxy) listFile(s *statement, name string) (lines []string, ok bool) 
 		list, _ = readSource(name)
 	}
 	if list == nil {
-		h.notes.add(danger, s.at, name, "cannot be read as a text of up to 4 MiB, so its entries are missing: import on the machine that has it")
+		h.notes.add(danger, s.at, name, "cannot be read as a text file of up to 4 MiB, so its entries are missing: import on the machine that has it")
 		return nil, false
 	}
 	h.notes.add(needless, s.at, name, "its entries are copied, so later changes belong in the new file")

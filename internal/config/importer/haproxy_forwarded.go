@@ -40,7 +40,7 @@ func (h *haproxy) forwarded(s *service, p, back *proxy) bool {
 			byHeader++
 			replacesProto = true
 		case !p.isTrueProtocol(r):
-			h.notes.add(missing, r.from.at, r.from.subject(4), "pen sends the protocol by which the client came: `header request set X-Forwarded-Proto` sends another, without a condition")
+			h.notes.add(missing, r.from.at, r.from.subject(4), "pen sends the protocol that the client used: `header request set X-Forwarded-Proto` sends another, without a condition")
 		case r.action == "add" && mode != "remove":
 			h.notes.add(missing, r.from.at, r.from.subject(3), "pen adds this header only if the client has sent none: `header request set X-Forwarded-Proto $scheme` replaces the client's")
 		case r.action == "add":
@@ -79,7 +79,7 @@ func (h *haproxy) forwardedMode(option *statement, rules []headerRule) (mode str
 		switch {
 		case r.name != forwardedFor:
 		case r.condition != "", r.action != "del" && r.value != "%[src]" && r.value != "%ci":
-			h.notes.add(missing, r.from.at, r.from.subject(4), "pen sends the client's address, and knows no other value and no condition: see `http_forwarded`")
+			h.notes.add(missing, r.from.at, r.from.subject(4), "pen sends the client's address, and supports no other value or condition: see `http_forwarded`")
 		case r.action == "del":
 			removed, added = r.from, nil
 		case r.action == "set":
@@ -97,10 +97,10 @@ func (h *haproxy) forwardedMode(option *statement, rules []headerRule) (mode str
 		h.notes.add(missing, added.at, added.subject(3), addedTwice)
 	}
 	if has("except") {
-		h.notes.add(missing, option.at, "option forwardfor except", "pen adds the address of every client: `http_forwarded keep` adds none where the header is there, whoever sent it")
+		h.notes.add(missing, option.at, "option forwardfor except", "pen adds the address of every client: `http_forwarded keep` adds none if the header is present, whoever sent it")
 	}
 	if has("header") {
-		h.notes.add(missing, option.at, "option forwardfor header", "the address is in X-Forwarded-For: let the servers look there")
+		h.notes.add(missing, option.at, "option forwardfor header", "the address is in X-Forwarded-For: configure the servers to read that header")
 	}
 	switch {
 	case removed != nil && added == nil && option == nil:

@@ -87,7 +87,7 @@ func splitAt(rules []*rule, s stage) (before, rest []*rule) {
 func (h *haproxy) serve(to *setup, p *proxy) {
 	listeners := p.listeners()
 	if len(listeners) == 0 {
-		p.leaveOut(danger, "nothing is left on which pen could listen")
+		p.leaveOut(danger, "no usable listen address remains")
 		return
 	}
 	f := newFrontend(to, p, listeners)
@@ -137,11 +137,11 @@ func (f *frontend) admit(s *service, l *listener, served clients) {
 		aboutPeers, rules = splitAt(rules, atSession)
 		if peers := f.admitted(aboutPeers, l); peers == "" {
 			s.say(s.at, "proxy_in", "0")
-			f.h.notes.add(needless, s.at, "accept-proxy", "as with haproxy, everybody is believed; better name the balancers in front in an access list, and that list in proxy_in")
+			f.h.notes.add(needless, s.at, "accept-proxy", "as with haproxy, any client's PROXY header is trusted: put the upstream balancers into an access list, and name it in `proxy_in`")
 		} else {
 			f.restrict(s, "proxy_in", peers)
 			for _, r := range aboutPeers {
-				r.report(danger, "`proxy_in` takes a PROXY header only from the addresses that this let in, but others can now connect without one: close the port to them in the firewall")
+				r.report(danger, "`proxy_in` takes a PROXY header only from the addresses that this rule allowed, but others can now connect without one: close the port to them in the firewall")
 			}
 		}
 	}

@@ -16,11 +16,11 @@ var globalWords = merged(
 	unneeded("`conn_max` limits the connections of a service; without it the limit follows from the memory and open files of the node",
 		"ulimit-n", "maxsslconn", "fd-hard-limit", "maxpipes"),
 	unneeded(byUnit, "daemon", "user", "group", "uid", "gid", "chroot", "pidfile", "master-worker", "mworker-max-reloads", "setcap", "unix-bind", "wait-on-reload", "grace"),
-	unneeded("`penctl` asks and changes a running pen", "stats"),
+	unneeded("`penctl` queries and changes a running pen", "stats"),
 	unneeded(byItself, "nbproc", "nbthread", "cpu-map", "cpu-policy", "thread-groups", "thread-group", "noepoll", "nopoll", "nokqueue", "noevports", "nosplice", "noreuseport",
 		"nogetaddrinfo", "spread-checks", "max-spread-checks", "busy-polling", "numa-cpu-mapping", "no-memory-trimming", "tune", "profiling.tasks", "profiling.memory",
 		"server-state-base", "server-state-file", "strict-limits", "quiet", "debug", "zero-warning", "close-spread-time", "warn-blocked-traffic-after"),
-	unneeded("TLS 1.2 and 1.3 are spoken with good settings", "ssl-default-bind-ciphersuites", "ssl-default-bind-curves", "ssl-dh-param-file", "ssl-default-server-ciphers",
+	unneeded("pen offers TLS 1.2 and 1.3 with secure defaults", "ssl-default-bind-ciphersuites", "ssl-default-bind-curves", "ssl-dh-param-file", "ssl-default-server-ciphers",
 		"ssl-default-server-ciphersuites", "ssl-default-server-options", "ssl-default-server-curves", "ssl-engine", "ssl-mode-async", "ssl-load-extra-files",
 		"ssl-load-extra-del-ext", "ssl-skip-self-issued-ca", "issuers-chain-path", "ssl-security-level", "ssl-propquery", "ssl-provider", "ssl-provider-path",
 		"ssl-default-bind-sigalgs", "ssl-default-bind-client-sigalgs"),
@@ -105,7 +105,7 @@ func (h *haproxy) ciphers(at config.Pos, list string) []line {
 		return nil
 	}
 	if _, err := ciphers.Parse(list); err != nil {
-		h.notes.add(missing, at, "ciphers", "pen has none of these, and offers its own for TLS 1.2: clients need ECDHE with AES or ChaCha20")
+		h.notes.add(missing, at, "ciphers", "pen supports none of these ciphers, and offers its own for TLS 1.2: clients need ECDHE with AES or ChaCha20")
 		return nil
 	}
 	return []line{{at, []string{"ssl_ciphers", list}}}

@@ -54,7 +54,7 @@ func (p *proxy) header(r headerRule) {
 	r.name = strings.TrimSuffix(r.name, ":")
 	allows := func(s *statement) bool { return s.arg(0) == r.from.arg(0) && s.arg(1) == "allow" }
 	if slices.ContainsFunc(p.ruleLines, allows) {
-		p.note(missing, r.from.at, r.from.subject(3), "this now also applies to the requests that an `http-request allow` above it has let pass")
+		p.note(missing, r.from.at, r.from.subject(3), "this now also applies to the requests that an `http-request allow` above it exempted")
 	}
 	_, why := p.penRule(r)
 	switch name := strings.ToLower(r.name); {

@@ -32,7 +32,7 @@ func (h *haproxy) requestSettings(s *service, p, back *proxy) {
 		return
 	}
 	if seconds > maxResponseTimeout {
-		h.notes.add(needless, from.at, "timeout server", "`response_timeout` is a day at most: `idle_timeout` ends the wait, without status 504")
+		h.notes.add(needless, from.at, "timeout server", "`response_timeout` is limited to one day: `idle_timeout` ends the wait, without status 504")
 		return
 	}
 	s.readRequests()
@@ -52,7 +52,7 @@ func (h *haproxy) requestLog(s *service, p *proxy) {
 		if from := p.get(option); from != nil && !s.hasKeyword("http_log") {
 			s.readRequests()
 			s.say(from.at, "http_log")
-			h.notes.add(needless, from.at, option, "the lines of `http_log` have keys and values, in another format than haproxy's")
+			h.notes.add(needless, from.at, option, "`http_log` writes keys and values, not haproxy's format")
 		}
 	}
 }
@@ -119,7 +119,7 @@ func (h *haproxy) cookieAttributes(from *statement) []string {
 			}
 			seconds, _ := parseDuration(value) // add reports 0
 			add(option, "Max-Age="+strconv.Itoa(seconds))
-			h.notes.add(needless, from.at, "cookie maxlife", "with Max-Age the browser ends the cookie, and keeps it across its own restarts")
+			h.notes.add(needless, from.at, "cookie maxlife", "with Max-Age the browser expires the cookie, and keeps it across its own restarts")
 		default:
 			continue
 		}

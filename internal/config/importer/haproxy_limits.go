@@ -34,7 +34,7 @@ func (h *haproxy) globalLimit(to *setup) {
 	}
 	limit, err := strconv.Atoi(from.arg(1))
 	if err != nil || limit < 0 {
-		h.notes.mistake(from.pos(1), "maxconn %q is no number", from.arg(1))
+		h.notes.mistake(from.pos(1), "maxconn %q is not a number", from.arg(1))
 		return
 	}
 	room := limit
@@ -47,7 +47,7 @@ func (h *haproxy) globalLimit(to *setup) {
 	}
 	switch {
 	case limit == 0 || room >= 0:
-		h.notes.add(needless, from.at, "maxconn", "the services have no more than that together")
+		h.notes.add(needless, from.at, "maxconn", "the limits of the services add up to no more than this")
 	case len(to.services) == 1:
 		s := to.services[0]
 		s.lines = slices.DeleteFunc(s.lines, func(l line) bool { return l.words[0] == "conn_max" })

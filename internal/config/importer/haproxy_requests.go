@@ -12,7 +12,7 @@ func (p *proxy) httpRequest(s *statement) {
 	switch {
 	case p.headerAction(s):
 	case s.arg(1) == "use-service" && s.arg(2) == "prometheus-exporter":
-		p.h.notes.add(missing, s.at, s.arg(2), "`metrics PORT` gives figures to Prometheus, under other names")
+		p.h.notes.add(missing, s.at, s.arg(2), "`metrics PORT` serves Prometheus metrics, with different names")
 		p.stats = append(p.stats, s)
 	default:
 		p.addRule(s)

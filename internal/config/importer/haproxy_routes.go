@@ -107,7 +107,7 @@ func (r *plannedRoute) checkStrip() {
 	}
 	for _, other := range slices.Concat(r.by.section.rules, r.by.backendRules()) {
 		if other.strip != nil && r.back != nil && strings.Contains(r.strip, other.strip.prefix) {
-			other.report(danger, "`strip` cuts off the whole path of a route, so the route "+routePattern(r.name, r.path)+" cuts nothing off")
+			other.report(danger, "`strip` removes the whole path of a route, so the route "+routePattern(r.name, r.path)+" strips nothing")
 		}
 	}
 	r.strip = ""

@@ -128,7 +128,7 @@ func (p *proxy) readRule(s *statement) *rule {
 		ok = r.readStrip(action, args)
 	case strings.HasPrefix(action, "set-var("):
 		p.setVariable(strings.TrimPrefix(action, "set-"), s.text(first+1))
-		r.note(needless, "what uses the variable is translated or reported where it stands")
+		r.note(needless, "the lines that use the variable are translated or reported separately")
 	case strings.HasPrefix(action, "track-sc"), strings.HasPrefix(action, "sc-"):
 		r.note(danger, noRates)
 	case action == "capture", action == "set-log-level":
@@ -136,7 +136,7 @@ func (p *proxy) readRule(s *statement) *rule {
 	case action == "cache-use":
 		r.note(missing, "pen has no cache, so the servers get all requests")
 	case action == "expect-proxy":
-		r.note(danger, "name the balancers in front of pen in an access list, and that list in proxy_in")
+		r.note(danger, "put the upstream balancers into an access list, and name it in `proxy_in`")
 	default:
 		r.note(danger, noChange)
 	}
@@ -209,7 +209,7 @@ func decide(rules []*rule, q request) (d decision) {
 			continue
 		}
 		if r.markApplied(); exception != nil && exception.stage == r.stage && !r.accepts {
-			exception.report(danger, untestable+"the rules below now also apply to those whom this one let pass")
+			exception.report(danger, untestable+"the rules below now also apply to the requests that this one allowed")
 		}
 		switch {
 		case r.accepts:
@@ -220,7 +220,7 @@ func decide(rules []*rule, q request) (d decision) {
 			r.report(danger, "`redirect https` applies to clients without TLS, so the others are served now")
 		case r.answer != "":
 			if d.strip != "" && (r.answer == toHTTPS || strings.Contains(r.answer, "$path")) {
-				r.report(danger, "a redirect has the path that the client sent, including the prefix that an earlier rule cut off")
+				r.report(danger, "a redirect has the path that the client sent, including the prefix that an earlier rule removed")
 			}
 			return decision{outcome{answer: r.answerFor(diverted)}, r}
 		default:
@@ -251,7 +251,7 @@ func (r *rule) holds(q *request) truth {
 		r.report(danger, untestable+"all requests for the names and paths in it are refused now; once the servers check the rest, remove the rule and import again")
 		return yes
 	case r.answer == toHTTPS && !q.tls && slices.ContainsFunc(r.when.tests, func(t *test) bool { return t.sample == ofTLS }):
-		r.report(danger, untestable+"in doubt, clients without TLS are redirected")
+		r.report(danger, untestable+"clients without TLS are redirected whenever the rule might apply")
 		return yes
 	case r.arg(1) == "auth":
 		r.report(danger, noAuth)
@@ -260,7 +260,7 @@ func (r *rule) holds(q *request) truth {
 	case r.guards():
 		r.report(danger, untestable+"requests that it refused get through now, so let the servers refuse them")
 	default:
-		r.report(danger, untestable+"in doubt the rule is skipped, so add a `route` for the names and paths that it means")
+		r.report(danger, untestable+"the rule is skipped unless it is certain to apply, so add a `route` for its names and paths")
 	}
 	return holds
 }

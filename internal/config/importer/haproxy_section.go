@@ -78,13 +78,13 @@ func (h *haproxy) section(s *statement) {
 // ignoredSections says what becomes of sections without an equal. The last ones only serve rules,
 // and what is lost is told where those stand.
 var ignoredSections = merged(
-	dangerous("pen forwards no logs: let the syslog server do it, or give it a service with `protocol udp`", "log-forward"),
+	dangerous("pen does not forward logs: let the syslog server do it, or give it a service with `protocol udp`", "log-forward"),
 	lost("name the certificates in `ssl_certificate`", "crt-store"),
 	lost("`acme NAME` and `acme_account` obtain and renew certificates", "acme"),
-	unneeded("pen asks the name servers of the system", "resolvers"),
-	unneeded("systemd starts programs", "program"),
+	unneeded("pen uses the system's name servers", "resolvers"),
+	unneeded("start the program with systemd", "program"),
 	unneeded(noLog, "ring", "log-profile", "traces"),
-	unneeded("what uses it is named where it stands", "userlist", "mailers", "cache", "http-errors", "fcgi-app", "ruleset"),
+	unneeded("the lines that use it are reported separately", "userlist", "mailers", "cache", "http-errors", "fcgi-app", "ruleset"),
 )
 
 // inherit makes a section that begins with the settings of another one, by `from NAME` or the

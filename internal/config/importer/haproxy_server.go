@@ -38,16 +38,16 @@ var serverValued = words("addr agent-addr agent-inter agent-port agent-send alpn
 
 // serverTreatments say what becomes of the options that need no code.
 var serverTreatments = merged(
-	dangerous("pen shows servers no certificate, and reads no lists of revoked ones", "crt", "crl-file"),
+	dangerous("pen does not send servers a client certificate or read revocation lists", "crt", "crl-file"),
 	lost("`health_host` is the name in checks", "check-sni"),
 	lost("with `http` servers get HTTP/1.1, and HTTP/2 for gRPC", "alpn", "npn"),
-	dangerous("no program on the server tells pen how it is: take it out with `penctl server NAME disable`", "agent-check", "agent-addr", "agent-port", "agent-inter", "agent-send"),
+	dangerous("pen has no agent checks: take a server out with `penctl server NAME disable`", "agent-check", "agent-addr", "agent-port", "agent-inter", "agent-send"),
 	dangerous("servers get what clients send, or with `http` HTTP/1.1 and gRPC", "proto"),
 	dangerous("a server is checked at its own address", "addr"),
 	dangerous(noAnswer, "redir"),
 	dangerous("pen reaches servers directly", "socks4", "namespace", "check-via-socks4"),
-	dangerous("a server is judged by its own checks and by connecting to it", "track", "observe", "on-error", "error-limit"),
-	dangerous("connections to backup servers stay when a server is back: `penctl server NAME close` ends them", "on-marked-up"),
+	dangerous("a server's state depends only on its own checks and on connection failures", "track", "observe", "on-error", "error-limit"),
+	dangerous("connections to backup servers stay open when a server recovers: `penctl server NAME close` ends them", "on-marked-up"),
 	unneeded(byItself, "downinter", "init-addr", "resolve-net", "resolve-opts", "no-agent-check", "init-state"),
 	unneeded(notNeeded, "minconn", "maxqueue", "strict-maxconn", "id", "tfo", "no-tfo", "tcp-ut", "max-reuse", "pool-low-conn", "pool-max-conn", "pool-purge-delay", "ws", "ciphers", "ciphersuites",
 		"ssl-max-ver", "ssl-min-ver", "no-sslv3", "no-tlsv10", "no-tlsv11", "no-tlsv12", "no-tlsv13", "force-tlsv12", "force-tlsv13", "force-tlsv10", "force-tlsv11", "force-sslv3",
@@ -146,15 +146,15 @@ func (p *proxy) serverAddress(b *backendServer, s *statement, i int) bool {
 	host, port, ok := splitAddress(s.arg(i))
 	switch {
 	case !ok:
-		p.h.notes.add(danger, s.at, s.subject(i+1), "pen connects to addresses, names and Unix sockets, and to nothing else")
+		p.h.notes.add(danger, s.at, s.subject(i+1), "pen connects only to IP addresses, host names and Unix sockets")
 		return false
 	case host == "" || host == "0.0.0.0" || host == "*":
-		p.h.notes.add(danger, s.at, s.subject(i+1), "pen connects to servers that are named, not to where the client wanted to go")
+		p.h.notes.add(danger, s.at, s.subject(i+1), "pen connects to configured servers, not to the client's original destination")
 		return false
 	}
 	b.address, b.destination = host, port
 	if number, err := strconv.Atoi(strings.TrimPrefix(port, "+")); port != "" && (err != nil || number > 65535 || number < -65535) {
-		p.h.notes.mistake(s.pos(i), "server %s: %q is no port", s.arg(1), port)
+		p.h.notes.mistake(s.pos(i), "server %s: %q is not a port", s.arg(1), port)
 		return false
 	}
 	return true
@@ -178,7 +178,7 @@ func (b *backendServer) options(p *proxy, s *statement, options []word) {
 			if err != nil || n < 0 {
 				at := s.at
 				at.Column = options[i].column
-				p.h.notes.mistake(at, "server %s: %s %q is no number", b.name, option, value)
+				p.h.notes.mistake(at, "server %s: %s %q is not a number", b.name, option, value)
 				return
 			}
 			*to = n

@@ -19,7 +19,7 @@ func (h *haproxy) tlsToServers(s *service, servers []backendServer) {
 	b := servers[0]
 	for _, o := range servers {
 		if (o.tls || b.tls) && o.serverTLS != b.serverTLS {
-			h.notes.add(danger, o.at, "ssl", "`ssl_servers` is for all servers of a service: they are talked to as the first one")
+			h.notes.add(danger, o.at, "ssl", "`ssl_servers` applies to all servers of a service: all get the first server's settings")
 		}
 	}
 	if !b.tls {
@@ -33,7 +33,7 @@ func (h *haproxy) tlsToServers(s *service, servers []backendServer) {
 		s.say(b.at, "ssl_servers_name", name)
 	}
 	if b.sni != "" && b.sni != "str("+name+")" {
-		h.notes.add(danger, b.at, "sni", "servers are asked for one name, that of `ssl_servers_name`")
+		h.notes.add(danger, b.at, "sni", "all servers get the same SNI name, from `ssl_servers_name`")
 	}
 	if global := h.global.get("ssl-server-verify"); global != nil {
 		b.verify = cmp.Or(b.verify, global.arg(1))
@@ -47,6 +47,6 @@ func (h *haproxy) tlsToServers(s *service, servers []backendServer) {
 		s.say(b.at, "ssl_servers_ca_file", h.file("ca-base", b.caFile))
 	}
 	if name == "" {
-		h.notes.add(danger, b.at, "ssl", "a server's certificate has to be for its address now, or for the name that you give in `ssl_servers_name`")
+		h.notes.add(danger, b.at, "ssl", "a server's certificate must now be valid for its address, or for the name that you give in `ssl_servers_name`")
 	}
 }

@@ -26,7 +26,7 @@ func (h *haproxy) services(to *setup) {
 		case p.set["disabled"] != nil:
 			p.leaveOut(needless, "is disabled")
 		case mode != nil && mode.arg(1) != "tcp" && mode.arg(1) != "http":
-			p.leaveOut(danger, "pen carries connections, of HTTP, too, and UDP; this is something else")
+			p.leaveOut(danger, "unsupported mode: pen proxies TCP, HTTP and UDP")
 		case len(p.stats) > 0 && !slices.ContainsFunc(withBackends(p.rules), serves):
 			h.statsPage(to, p)
 		default:
@@ -36,7 +36,7 @@ func (h *haproxy) services(to *setup) {
 	h.serveTargets(to)
 	for _, p := range h.proxies {
 		if p.kind == "backend" && !p.inFile {
-			p.leaveOut(missing, "servers that no service of the new file has")
+			p.leaveOut(missing, "no service in the new file uses these servers")
 		}
 	}
 	h.lostStatsPages()
@@ -100,7 +100,7 @@ func (h *haproxy) withTLS(l listener) []line {
 	}
 	lines := h.tlsDefaults(slices.Clone(l.lines))
 	if !slices.ContainsFunc(lines, func(l line) bool { return l.words[0] == "ssl_certificate" && isLine(l.words...) }) {
-		h.notes.add(missing, l.from.at, "bind ssl", "no certificate with a name that pen takes: put yours in the place of certificate.pem")
+		h.notes.add(missing, l.from.at, "bind ssl", "no usable certificate path: replace certificate.pem with yours")
 		lines = slices.DeleteFunc(lines, func(l line) bool { return l.words[0] == "ssl_certificate" })
 		lines = append(lines, line{l.from.at, []string{"ssl_certificate", "certificate.pem"}})
 	}
@@ -162,7 +162,7 @@ func (h *haproxy) clientLog(to *setup) {
 func (p *proxy) logTarget(s *statement) {
 	p.keep(s)
 	if host, _, _ := splitAddress(s.arg(1)); !localLog.MatchString(host) {
-		p.h.notes.add(missing, s.at, s.subject(2), "pen writes to the syslog of this machine: let that forward the lines")
+		p.h.notes.add(missing, s.at, s.subject(2), "pen writes to the local syslog: configure it to forward the lines")
 	}
 }
 

@@ -21,7 +21,7 @@ func (h *haproxy) settings(s *service, p, back *proxy) {
 		}
 		n, err := strconv.Atoi(from.arg(1))
 		if err != nil {
-			h.notes.mistake(from.pos(1), "%s %q is no number", pair[0], from.arg(1))
+			h.notes.mistake(from.pos(1), "%s %q is not a number", pair[0], from.arg(1))
 		} else if n > 0 {
 			s.say(from.at, pair[1], strconv.Itoa(max(n, map[string]int{"backlog": 50}[pair[0]])))
 		}
@@ -101,7 +101,7 @@ func (h *haproxy) duration(p *proxy, name string) (int, *statement) {
 		return 0, nil
 	}
 	if exact, _ := parseMicroseconds(s.arg(2)); exact != uint64(seconds)*1e6 {
-		h.notes.add(needless, s.at, s.subject(3), "pen counts whole seconds: the next one")
+		h.notes.add(needless, s.at, s.subject(3), "rounded up to whole seconds")
 	}
 	return seconds, s
 }
@@ -120,7 +120,7 @@ func (h *haproxy) idle(s *service, p, back *proxy) {
 		longest, from = tunnel, both
 	}
 	if client != server && client > 0 && server > 0 && longest != tunnel {
-		h.notes.add(needless, from.at, from.subject(2), "a connection has one idle_timeout for both directions: the longer")
+		h.notes.add(needless, from.at, from.subject(2), "a connection has one idle_timeout for both directions: the longer timeout is used")
 	}
 	if longest > 0 {
 		s.say(from.at, "idle_timeout", strconv.Itoa(longest))

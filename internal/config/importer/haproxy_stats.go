@@ -20,22 +20,22 @@ func (h *haproxy) statsPage(to *setup, p *proxy) {
 	to.head = append(to.head, line{first.from.at, []string{"web", strconv.Itoa(first.port)}})
 	for _, l := range listeners {
 		if at, _ := netip.ParseAddrPort(l.listen); at.Addr().String() != "127.0.0.1" && !strings.HasPrefix(l.listen, "localhost:") || l.port != first.port || l.tls {
-			h.notes.add(missing, l.from.at, "bind "+l.listen, "the page of `web` is on 127.0.0.1, without TLS: for other machines give it an address, a `control_acl` and a `web_certificate`")
+			h.notes.add(missing, l.from.at, "bind "+l.listen, "the `web` page is on 127.0.0.1, without TLS: for other machines give it an address, a `control_acl` and a `web_certificate`")
 		}
 	}
 	for _, s := range p.stats {
 		if h.markTranslated(s.at); s.arg(1) == "auth" || s.arg(1) == "http-request" {
-			h.notes.add(missing, s.at, s.subject(2), "the page of `web` has no passwords: see `control_acl` and `control_tokens`")
+			h.notes.add(missing, s.at, s.subject(2), "the `web` page has no passwords: see `control_acl` and `control_tokens`")
 		}
 	}
 	for _, r := range p.rules {
 		if r.refuses || r.accepts {
-			r.report(missing, "`control_acl` says who may see the page of `web`")
+			r.report(missing, "`control_acl` says who may see the `web` page")
 		} else if r.to != p {
-			r.report(missing, "the port of `web` has /healthz and /readyz, and no other answers")
+			r.report(missing, "the `web` port has /healthz and /readyz, but no custom responses")
 		}
 	}
-	h.notes.add(needless, p.at, "stats", "the page of `web` is at /, and has /metrics for Prometheus and /api/v1 for scripts")
+	h.notes.add(needless, p.at, "stats", "the `web` page is at /, and has /metrics for Prometheus and /api/v1 for scripts")
 	for _, n := range p.notes {
 		h.notes.add(n.severity, n.at, n.subject, n.text)
 	}

@@ -41,7 +41,7 @@ func (r *rule) readStrip(action string, args []string) bool {
 			return true
 		}
 	}
-	r.note(danger, "`route NAME/PATH SERVICE strip` cuts a prefix off, and pen rewrites requests in no other way: let the servers do it")
+	r.note(danger, "`route NAME/PATH SERVICE strip` removes a prefix, and pen rewrites requests in no other way: let the servers do it")
 	return false
 }
 
@@ -52,7 +52,7 @@ func (r *rule) cut(q *request) string {
 		q.path = "/" + strings.TrimPrefix(rest, "/")
 		return r.strip.prefix
 	case found && r.strip.midway, r.strip.anywhere && (strings.Contains(rest, "*") || strings.Contains(rest, r.strip.prefix)):
-		r.report(missing, "`strip` cuts whole segments off the start of a path, so /apps and /x/app/ stay as they are where /app/ does not")
+		r.report(missing, "`strip` removes whole segments from the start of a path, so /apps and /x/app/ stay as they are where /app/ does not")
 	}
 	return ""
 }

@@ -51,7 +51,7 @@ func parseMicroseconds(text string) (uint64, error) {
 		unit, ok = units[letters[:1]]
 	}
 	if err != nil || !ok {
-		return 0, fmt.Errorf("%q is no time, expected a number with us, ms, s, m, h or d", text)
+		return 0, fmt.Errorf("%q is not a duration, expected a number with us, ms, s, m, h or d", text)
 	}
 	return n * unit, nil
 }
@@ -63,7 +63,7 @@ func parseSize(text string) (int, error) {
 	shift, ok := map[string]int{"": 0, "k": 10, "m": 20, "g": 30}[lower[len(digits):]]
 	n, err := strconv.ParseUint(digits, 10, 31)
 	if !ok || err != nil {
-		return 0, fmt.Errorf("%q is no size, expected a number with k, m or g", text)
+		return 0, fmt.Errorf("%q is not a size, expected a number with k, m or g", text)
 	}
 	return int(min(n<<shift, math.MaxInt32)), nil
 }
@@ -77,7 +77,7 @@ func parsePorts(text string) (first, last int, err error) {
 	first, err1 := strconv.Atoi(low)
 	last, err2 := strconv.Atoi(high)
 	if errors.Join(err1, err2) != nil || first < 1 || last > 65535 || last < first {
-		return 0, 0, fmt.Errorf("%q is no port from 1 to 65535", text)
+		return 0, 0, fmt.Errorf("%q is not a port from 1 to 65535", text)
 	}
 	return first, last, nil
 }

@@ -13,20 +13,20 @@ type treatment struct {
 
 // What is said about several words is the same text, so that it is said once.
 const (
-	noRules        = "`route NAME[/PATH] SERVICE` goes by names and paths: say it with these, or give these servers a port of their own"
-	noChange       = "pen changes only headers, with `header`, and cuts off prefixes of paths: let the servers do the rest"
-	noAnswer       = "`respond` and `redirect to` give a fixed answer to the names and paths of a `route`: let a web server do the rest"
+	noRules        = "`route NAME[/PATH] SERVICE` matches only names and paths: rewrite the rule with these, or give these servers a port of their own"
+	noChange       = "pen changes only headers, with `header`, and strips path prefixes: let the servers do the rest"
+	noAnswer       = "`respond` and `redirect to` give a fixed response for the names and paths of a `route`: let a web server do the rest"
 	noFilter       = "these requests get through now: a `route` to a service with `respond 403` refuses names and paths, and the servers must refuse the rest"
-	noAuth         = "pen asks for no passwords, so everybody gets through now: let the servers ask"
+	noAuth         = "pen has no HTTP authentication, so everybody gets through now: authenticate on the servers"
 	noRates        = "nobody is limited now: `client_conn_max N` and `client_rate N/SECONDS` limit the connections of each client"
-	noCookie       = "pen knows a client by its address, so clients behind one address share a server; with `http`, `cookie NAME` tells browsers apart"
-	noErrorPages   = "with `http`, `error_page 503 FILE` is for clients that get no server: the page alone, without the head of HTTP"
-	noMail         = "pen sends no mail: raise alarms with `metrics` or `notify`"
-	byUnit         = "the service of systemd does that"
-	byItself       = "pen does that by itself"
-	notNeeded      = "pen has no need of it"
-	notReadingHTTP = "pen passes requests on as they are"
-	noLog          = "the lines of the log have a fixed set of keys: see access_log and http_log"
+	noCookie       = "pen identifies a client by its address, so clients behind one address share a server; with `http`, `cookie NAME` tells browsers apart"
+	noErrorPages   = "with `http`, `error_page 503 FILE` is for clients that get no server: the file has only the body, without HTTP headers"
+	noMail         = "pen sends no mail: send alerts with `metrics` or `notify`"
+	byUnit         = "the systemd unit handles this"
+	byItself       = "pen does this automatically"
+	notNeeded      = "not needed with pen"
+	notReadingHTTP = "pen forwards requests unchanged"
+	noLog          = "log lines have a fixed set of keys: see access_log and http_log"
 )
 
 func lost(text string, words ...string) map[string]treatment {
@@ -118,12 +118,12 @@ var proxyWords = merged(
 		"compression", "http-send-name-header", "unique-id-header", "unique-id-format", "option originalto"),
 	dangerous(noFilter, "reqdeny", "reqideny", "reqallow", "reqiallow", "reqpass", "reqipass", "reqtarpit", "reqitarpit", "rspdeny", "rspideny"),
 	dangerous(noRates, "rate-limit"),
-	dangerous("the port of `web` has /healthz and /readyz", "monitor", "monitor-net"),
+	dangerous("the `web` port has /healthz and /readyz", "monitor", "monitor-net"),
 	lost(noErrorPages, "errorloc", "errorloc302", "errorloc303", "errorfiles", "http-error"),
 	dangerous(noCookie, "appsession", "persist", "stick store-response", "stick"),
 	dangerous("a client whose server is down gets another one", "option persist"),
 	lost(noMail, "email-alert"),
-	dangerous("pen connects to servers that are named, not to where the client wanted to go", "option transparent", "transparent"),
+	dangerous("pen connects to configured servers, not to the client's original destination", "option transparent", "transparent"),
 	unneeded(noLog, "log-format", "error-log-format", "log-format-sd", "log-tag", "capture", "declare", "option dontlognull", "option dontlog-normal",
 		"option log-separate-errors", "option logasap", "option log-health-checks", "log-steps"),
 	unneeded(byItself, "option redispatch", "redispatch", "retries", "option clitcpka", "option splice-auto", "option splice-request",
@@ -185,7 +185,7 @@ func (h *haproxy) word(p *proxy, s *statement) {
 	}
 }
 
-const unknownWord = "not known here: look up in the manual of haproxy what it does, and whether it is needed"
+const unknownWord = "unknown to the import: check in haproxy's manual whether you need it"
 
 // renamed takes a word of old versions over as today's.
 func renamed(to ...string) func(*proxy, *statement) {
@@ -204,5 +204,5 @@ func (p *proxy) switchOff(s *statement) {
 	if on := p.set[name]; on != nil && (name != checkSetting || on.arg(1) == s.arg(2)) {
 		delete(p.set, name)
 	}
-	p.note(needless, s.at, s.subject(3), "so it is")
+	p.note(needless, s.at, s.subject(3), "the option is not imported")
 }

@@ -26,9 +26,9 @@ type check struct {
 }
 
 // lostCheck is for checks without an equal.
-const lostCheck = "there is no such check, so a server that it kept out gets clients now: `health exec` can ask a program of yours"
+const lostCheck = "pen has no such check, so a server that it kept out gets clients now: `health exec` can run your own check"
 
-const checkedAlike = "all servers of a service are checked alike: as the first one"
+const checkedAlike = "all servers of a service share one check: the first server's is used"
 
 // passwordFile is where the operator is asked to put the password of a check.
 const passwordFile = "health.password"

@@ -71,11 +71,11 @@ func (o Options) translate(sources ...*source) ([]File, *Notes, error) {
 		case s.isKeepalived():
 			j.keepalived.parse(s)
 		case s.isPen():
-			return nil, nil, fmt.Errorf("%s: is a configuration of pen already", s.name)
+			return nil, nil, fmt.Errorf("%s: is already a pen configuration", s.name)
 		case s.isHaproxy():
 			j.haproxy = append(j.haproxy, s)
 		default:
-			return nil, nil, fmt.Errorf("%s: neither a configuration of haproxy nor one of keepalived", s.name)
+			return nil, nil, fmt.Errorf("%s: is not a haproxy or keepalived configuration", s.name)
 		}
 	}
 	switch j.parts = j.keepalived.parts(); {
@@ -127,7 +127,7 @@ func (j *importJob) files(index int) []File {
 	switch {
 	case len(to.services) > 0:
 	case len(j.haproxy) > 0:
-		j.notes.add(danger, j.at, "", "nothing is left on which pen could listen: add `listen` and `server`")
+		j.notes.add(danger, j.at, "", "no usable listen address remains: add `listen` and `server`")
 	case !to.clustered():
 		j.notes.add(missing, j.at, "", "no services: import haproxy.cfg as well, or add `listen` and `server`")
 	}

@@ -139,7 +139,7 @@ func fuzz(f *testing.F, name, first string) {
 		file, notes, _ := translated(t, s)
 		checked(t, file)
 		for line := range strings.Lines(notes) {
-			if !strings.HasPrefix(line, name+":") && !strings.HasSuffix(line, " more mistakes\n") {
+			if !strings.HasPrefix(line, name+":") && !strings.HasSuffix(line, " more errors\n") {
 				t.Errorf("a note without its place: %q", line)
 			}
 		}

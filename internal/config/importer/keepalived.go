@@ -136,7 +136,7 @@ func (k *keepalived) globalDefs(b *block) {
 		case name == "notification_email":
 			k.say(missing, s, name, noMail)
 		case strings.Contains(name, "notify_fifo"), strings.HasSuffix(name, "_script"), name == "enable_traps", strings.HasPrefix(name, "enable_snmp"):
-			k.say(missing, s, s.subject(1), "`metrics` and `notify` tell of changes")
+			k.say(missing, s, s.subject(1), "`metrics` and `notify` report changes")
 		default:
 			k.say(needless, s, "", notNeeded)
 		}
@@ -144,11 +144,11 @@ func (k *keepalived) globalDefs(b *block) {
 }
 
 const (
-	unknownKeepalived = "not known here: look up in the manual of keepalived what it does, and whether it is needed"
+	unknownKeepalived = "unknown to the import: check in keepalived's manual whether you need it"
 	oneNode           = "all addresses are on one node, and move together"
-	trackProgram      = "pen does not read that: let a program ask for it, and name it in `track exec`"
+	trackProgram      = "pen cannot track this directly: check it with a program in `track exec`"
 	acceptsAll        = "keepalived may drop packets to the virtual addresses then, and pen lets them reach every program of the holder: use a firewall"
-	bySystem          = "the system's network settings do that"
+	bySystem          = "this belongs in the system's network configuration"
 )
 
 var keepalivedSections = merged(

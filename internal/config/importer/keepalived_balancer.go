@@ -15,7 +15,7 @@ import (
 // Many tracked scripts watch the balancer that pen replaces. Such a check would fail on all nodes,
 // and leave the addresses without a holder. But a script that is dropped may have watched more.
 
-const builtIn = "pen gives the address away when it fails, or reaches no server or no client"
+const builtIn = "pen releases the address when it fails, or reaches no server or no client"
 
 // isBalancer reports whether pen replaces the program of that name.
 func (k *keepalived) isBalancer(name string) bool {

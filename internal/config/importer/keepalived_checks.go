@@ -127,7 +127,7 @@ func (k *keepalived) checkWords(c *serverCheck, words []*block) {
 		switch w.arg(0) {
 		case "url", "host":
 			if asked {
-				k.say(danger, w, w.arg(0), "a check asks for one page: the first")
+				k.say(danger, w, w.arg(0), "a check requests one URL: the first is used")
 				continue
 			}
 			asked = true
@@ -137,7 +137,7 @@ func (k *keepalived) checkWords(c *serverCheck, words []*block) {
 		case "status_code":
 			c.words = append(c.words[:2], strings.Fields(w.text(1))...)
 		case "digest":
-			k.notes.add(danger, w.at, "digest", "pen looks for a text in the page, and knows no sums: see `health http`")
+			k.notes.add(danger, w.at, "digest", "pen can match text in the response, but not a digest: see `health http`")
 		case "virtualhost":
 			c.host = w.arg(1)
 		case "name":
@@ -148,7 +148,7 @@ func (k *keepalived) checkWords(c *serverCheck, words []*block) {
 			c.timeout = k.seconds(w)
 		case "retry", "nb_get_retry":
 			if n, err := strconv.ParseUint(w.arg(1), 10, 16); err != nil {
-				k.notes.mistake(w.pos(1), "%s %q is no number", w.arg(0), w.arg(1))
+				k.notes.mistake(w.pos(1), "%s %q is not a number", w.arg(0), w.arg(1))
 			} else {
 				c.retries = int(n)
 			}
@@ -157,7 +157,7 @@ func (k *keepalived) checkWords(c *serverCheck, words []*block) {
 		case "warmup", "alpha", "http_protocol", "enable_sni", "helo_name", "fast_recovery", "log_all_failures":
 			k.say(needless, w, w.arg(0), byItself)
 		default:
-			k.say(danger, w, w.subject(1), "the check goes without that: `health exec` can ask a program of yours")
+			k.say(danger, w, w.subject(1), "the check runs without this option: `health exec` can run your own check")
 		}
 	}
 }

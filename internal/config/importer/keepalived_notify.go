@@ -76,7 +76,7 @@ func (w *writer) notify(hooks []hook) {
 	file := w.script("notify", `"$1"`, hooks)
 	for _, h := range hooks {
 		if h.event == "stop" {
-			w.notes.add(missing, h.at, "notify", "pen reports its end as the role standby: for what keepalived ran at its stop, add `ExecStopPost="+file+" stop` with systemctl edit")
+			w.notes.add(missing, h.at, "notify", "pen reports its shutdown as the role standby: for what keepalived ran at its stop, add `ExecStopPost="+file+" stop` with systemctl edit")
 		}
 	}
 }

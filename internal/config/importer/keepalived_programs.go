@@ -145,6 +145,6 @@ func (k *keepalived) runAsLine(keyword string, all []runAs) []line {
 		}
 	}
 	k.notes.add(missing, chosen.at, keyword+" "+chosen.user, "under systemd this needs the drop-in /usr/share/pen/run-as.conf, and only root may be able to change "+
-		"the programs; remove the line if they can run as the user of pen")
+		"the programs; remove the line if they can run as pen's user")
 	return []line{{chosen.at, []string{keyword, chosen.user}}}
 }

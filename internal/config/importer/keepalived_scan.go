@@ -81,13 +81,13 @@ func (k *keepalivedParser) line(at config.Pos, text string) {
 				value = strings.TrimSpace(value + " " + w.text)
 			}
 			k.values[strings.TrimPrefix(name, "$")] = k.expand(value)
-			k.notes.add(needless, at, name, "its value stands where it is used")
+			k.notes.add(needless, at, name, "its value is substituted where it is used")
 			return
 		case strings.HasPrefix(first, "@"):
 			k.notes.add(danger, at, first, "is for one node only (option -i): write what that node needs into its own file")
 			return
 		case strings.HasPrefix(first, "~"):
-			k.notes.add(danger, at, first, "sequences of lines are not read: write them out, and import again")
+			k.notes.add(danger, at, first, "sequences are not expanded: write them out, and import again")
 			return
 		}
 	}
@@ -137,7 +137,7 @@ func (k *keepalivedParser) begin(b *block, brace word) {
 	case len(k.open) > maxNesting:
 		at := b.at
 		at.Column = brace.column
-		k.notes.mistake(at, "more than %d braces within each other", maxNesting)
+		k.notes.mistake(at, "more than %d nested braces", maxNesting)
 	case len(b.words) > 0:
 		in.inner = append(in.inner, b)
 	case len(in.inner) > 0 && in.inner[len(in.inner)-1].inner == nil:
@@ -145,7 +145,7 @@ func (k *keepalivedParser) begin(b *block, brace word) {
 	default:
 		at := b.at
 		at.Column = brace.column
-		k.notes.mistake(at, "a { without a word before it")
+		k.notes.mistake(at, "a { without a keyword before it")
 	}
 	k.open = append(k.open, b)
 }
@@ -158,13 +158,13 @@ func (k *keepalivedParser) include(b *block) {
 	}
 	names, err := filepath.Glob(pattern)
 	if err != nil || len(names) == 0 {
-		k.notes.add(danger, b.at, b.subject(2), "there is no such file here: import on the machine that has it")
+		k.notes.add(danger, b.at, b.subject(2), "file not found: import on the machine that has it")
 		return
 	}
-	k.notes.add(needless, b.at, "include", "the lines of that file stand in the new one")
+	k.notes.add(needless, b.at, "include", "the included file is imported too")
 	for _, name := range names {
 		if k.files++; k.files > config.MaxFiles || len(k.including) >= config.MaxDepth {
-			k.notes.mistake(b.pos(0), "too many files include one another")
+			k.notes.mistake(b.pos(0), "too many includes")
 			return
 		}
 		s, err := readSource(name)

@@ -13,9 +13,9 @@ var virtualWords = merged(
 	unneeded(byItself, "warmup", "alpha", "omega", "ha_suspend", "hysteresis", "retry_on_failure", "lvs_method", "smtp_alert_off",
 		"no_smtp_alert", "snet_timeout"),
 	lost(noMail, "smtp_alert"),
-	dangerous("a service goes on as long as one server is there", "quorum", "quorum_up", "quorum_down"),
-	lost("clients are known by their whole address", "persistence_granularity", "persistence_engine"),
-	lost("pen changes no packets on their way", "flag-1", "flag-2", "flag-3", "sh-port", "sh-fallback", "mh-port", "mh-fallback"),
+	dangerous("a service stays up as long as one server is available", "quorum", "quorum_up", "quorum_down"),
+	lost("clients are identified by their full address", "persistence_granularity", "persistence_engine"),
+	lost("pen does not rewrite packets", "flag-1", "flag-2", "flag-3", "sh-port", "sh-fallback", "mh-port", "mh-fallback"),
 	unneeded(notNeeded, "ops", "ip_family", "inhibit_on_failure", "hashed", "nat_mask"),
 )
 
@@ -58,7 +58,7 @@ func (k *keepalived) virtualServer(b *block) {
 func (k *keepalived) group(b *block) (all [][2]string) {
 	g := k.find("virtual_server_group", b.arg(2))
 	if g == nil {
-		k.notes.mistake(b.pos(2), "there is no virtual_server_group %q", b.arg(2))
+		k.notes.mistake(b.pos(2), "unknown virtual_server_group %q", b.arg(2))
 		return nil
 	}
 	for _, s := range g.inner {
@@ -114,7 +114,7 @@ func (k *keepalived) virtualSettings(b *block, s *service) (direct bool) {
 			s.servers[i].port = 0
 		}
 	case "TUN":
-		k.notes.add(danger, kind.at, "lb_kind TUN", "pen has no tunnels: answers go through it; servers on its own segment can answer directly, see dsr_if")
+		k.notes.add(danger, kind.at, "lb_kind TUN", "pen has no tunnels: replies go through it; servers on its own segment can reply directly, see dsr_if")
 	default:
 		k.notes.add(missing, kind.at, "lb_kind NAT", "servers see the address of pen; `transparent` shows them the client's, and needs the routes that they have now")
 	}
@@ -203,7 +203,7 @@ func (k *keepalived) realServer(s *service, b *block) {
 		case "weight":
 			n, err := strconv.Atoi(w.arg(1))
 			if err != nil || n < 0 {
-				k.notes.mistake(w.pos(1), "weight %q is no number", w.arg(1))
+				k.notes.mistake(w.pos(1), "weight %q is not a number", w.arg(1))
 				continue
 			}
 			server.weight = n
@@ -213,7 +213,7 @@ func (k *keepalived) realServer(s *service, b *block) {
 			k.markTranslated(w.at)
 		case "notify_up", "notify_down":
 			if command, _ := k.hookCommand(w); command != "" {
-				k.notes.add(missing, w.at, w.arg(0), "the program runs as the user of pen, without capabilities or sudo, and the unit hides /root and /home")
+				k.notes.add(missing, w.at, w.arg(0), "the program runs as pen's user, without capabilities or sudo, and the unit hides /root and /home")
 				server.hooks = append(server.hooks, hook{w.at, strings.TrimPrefix(w.arg(0), "notify_"), command})
 			}
 		default:

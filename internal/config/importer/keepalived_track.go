@@ -54,7 +54,7 @@ func (k *keepalived) tracks() {
 			continue
 		}
 		if reverse {
-			k.notes.add(danger, t.at, t.arg(0), "`track` can not prefer a node whose check fails, so this one is left out: track a program that inverts its result")
+			k.notes.add(danger, t.at, t.arg(0), "`track` cannot prefer a node whose check fails, so this one is left out: track a program that inverts its result")
 			continue
 		}
 		words := k.trackWords(t, definition)
@@ -205,7 +205,7 @@ func (k *keepalived) process(b *block) []string {
 	}
 	for _, s := range b.inner {
 		if s.arg(0) != "weight" && (s.arg(0) != "process" || len(s.words) > 2) {
-			k.say(danger, s, s.subject(1), "the check only asks whether a process of that name runs")
+			k.say(danger, s, s.subject(1), "the check only tests whether a process of that name runs")
 		}
 	}
 	k.markBlockTranslated(b)
@@ -222,7 +222,7 @@ func (k *keepalived) trackPace() {
 	p, at := pace{interval: k.paces[0].interval, rise: 1, fall: 1}, k.to.tracks[0].at
 	for _, o := range k.paces {
 		if o != k.paces[0] {
-			k.notes.add(missing, at, "interval, timeout, rise, fall", "all tracked checks have one pace: the shortest interval, and the longest of the other times")
+			k.notes.add(missing, at, "interval, timeout, rise, fall", "all tracked checks share their timing: the shortest interval, and the longest of the other times")
 		}
 		p.interval, p.timeout = min(p.interval, o.interval), max(p.timeout, o.timeout)
 	}

@@ -18,8 +18,8 @@ type instance struct {
 
 // instanceWords are what needs no code.
 var instanceWords = merged(
-	unneeded("the name of the cluster and its key tell nodes from strangers", "virtual_router_id", "authentication"),
-	unneeded("`timing` says how fast a failure is noticed; mostly within half a second", "advert_int", "version", "down_timer_adverts"),
+	unneeded("nodes authenticate with the cluster's name and key", "virtual_router_id", "authentication"),
+	unneeded("`timing` sets how fast a failure is detected, usually within half a second", "advert_int", "version", "down_timer_adverts"),
 	unneeded(byItself, "garp_master_delay", "garp_master_repeat", "garp_master_refresh", "garp_master_refresh_repeat", "garp_lower_prio_delay", "garp_lower_prio_repeat",
 		"garp_interval", "gna_interval", "garp_extra_if", "lower_prio_no_advert", "higher_prio_send_advert", "dont_track_primary", "linkbeat_use_polling",
 		"accept", "native_ipv6", "strict_mode", "skip_check_adv_addr", "debug", "thread_timer_expired", "kernel_rx_buf_size", "check_unicast_src", "unicast_ttl",
@@ -28,8 +28,8 @@ var instanceWords = merged(
 	unneeded("established connections end when the address moves, and clients keep their servers", "lvs_sync_daemon_interface", "lvs_sync_daemon_inteface"),
 	dangerous(acceptsAll, "no_accept"),
 	lost(noMail, "smtp_alert"),
-	lost("`notify FILE` is told of the roles holder, standby and fault alone", "notify_master_rx_lower_pri"),
-	dangerous("pen moves addresses, and no routes or rules: let the program of `notify` set them", "virtual_routes", "virtual_rules"),
+	lost("`notify FILE` runs only for the roles holder, standby and fault", "notify_master_rx_lower_pri"),
+	dangerous("pen moves addresses, but not routes or rules: set them in the `notify` program", "virtual_routes", "virtual_rules"),
 	dangerous(trackProgram, "track_file", "track_bfd"),
 )
 
@@ -76,7 +76,7 @@ func (k *keepalived) instanceWord(i *instance, s *block) {
 	number := func(to *int) {
 		n, err := strconv.Atoi(s.arg(1))
 		if err != nil || n < 0 {
-			k.notes.mistake(s.pos(1), "%s %q is no number", s.arg(0), s.arg(1))
+			k.notes.mistake(s.pos(1), "%s %q is not a number", s.arg(0), s.arg(1))
 			return
 		}
 		*to = n
@@ -130,7 +130,7 @@ func (k *keepalived) instanceWord(i *instance, s *block) {
 // node notes the address of one.
 func (k *keepalived) node(s *block, i int) {
 	if _, err := netip.ParseAddr(s.arg(i)); err != nil {
-		k.notes.mistake(s.pos(i), "%q is no address", s.text(i))
+		k.notes.mistake(s.pos(i), "%q is not an address", s.text(i))
 		return
 	}
 	k.markTranslated(s.at)
@@ -143,7 +143,7 @@ func (k *keepalived) address(i *instance, s *block) {
 	if err != nil {
 		addr, plain := netip.ParseAddr(s.arg(0))
 		if plain != nil {
-			k.notes.mistake(s.pos(0), "%q is no address", s.text(0))
+			k.notes.mistake(s.pos(0), "%q is not an address", s.text(0))
 			return
 		}
 		prefix = netip.PrefixFrom(addr, addr.BitLen())
@@ -161,7 +161,7 @@ func (k *keepalived) address(i *instance, s *block) {
 			k.notes.add(needless, s.at, option, "pen adds a single address, with a route to its subnet if the machine has none")
 			n++
 		default:
-			k.notes.add(missing, s.at, option, "`vip` takes one address with `dev`, and for IPv4 a `label` of up to 15 bytes: this word is left out")
+			k.notes.add(missing, s.at, option, "`vip` takes one address with `dev`, and for IPv4 a `label` of up to 15 bytes: this option is left out")
 		}
 	}
 	k.markTranslated(s.at)

@@ -123,7 +123,7 @@ func (n *Notes) WriteTo(w io.Writer) (int64, error) {
 		b.WriteString(o.String() + "\n")
 	}
 	if more := n.mistakes - maxMistakes; more > 0 {
-		fmt.Fprintf(&b, "%d more mistakes\n", more)
+		fmt.Fprintf(&b, "%d more errors\n", more)
 	}
 	written, err := io.WriteString(w, b.String())
 	return int64(written), err

@@ -79,7 +79,7 @@ vrrp_instance b {
 	}
 	for _, want := range []string{
 		"keepalived.conf:10:1: error: a } without its {", "keepalived.conf:11:1: error: vrrp_instance { is not closed",
-		"keepalived.conf:8: danger: include nothing/*.conf: there is no such file here",
+		"keepalived.conf:8: danger: include nothing/*.conf: file not found",
 	} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("got\n%s\nwithout %s", notes, want)

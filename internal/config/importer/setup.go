@@ -137,7 +137,7 @@ func (s *service) readRequests() {
 // whether it has.
 func (s *setup) serve(o *service, subject string, notes *Notes) bool {
 	if len(s.services) >= state.MaxServices {
-		notes.add(danger, o.at, subject, fmt.Sprintf("%d services are the most, and each address and port is one", state.MaxServices))
+		notes.add(danger, o.at, subject, fmt.Sprintf("the limit is %d services, and each address and port is one", state.MaxServices))
 		return false
 	}
 	if at, taken := s.listens(o); taken && o.listen != "" {
@@ -234,7 +234,7 @@ func (s *setup) withoutItself(notes *Notes) {
 		o.servers = slices.DeleteFunc(slices.Clone(o.servers), func(v server) bool { // the services of a group share theirs
 			itself := at(&v)
 			if itself != nil {
-				notes.add(danger, v.at, "server", fmt.Sprintf("line %d listens there, and pen does not connect to itself: let the service of that line listen where the clients come", itself.at.Line))
+				notes.add(danger, v.at, "server", fmt.Sprintf("line %d listens there, and pen does not connect to itself: let the service of that line listen where the clients connect", itself.at.Line))
 			}
 			return itself != nil
 		})

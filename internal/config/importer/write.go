@@ -33,7 +33,7 @@ func (w *writer) setup(s *setup) {
 	}
 	if len(s.services) == state.MaxServices && !names[state.DefaultService] {
 		first := s.services[0]
-		notes.add(needless, first.at, first.name, fmt.Sprintf("pen has at most %d services, of which one is called default: this one", state.MaxServices))
+		notes.add(needless, first.at, first.name, fmt.Sprintf("pen has at most %d services, including default, so this one gets that name", state.MaxServices))
 		first.name = state.DefaultService
 	}
 	for _, service := range s.services {
@@ -107,7 +107,7 @@ func (w *writer) service(s *service, clustered bool) {
 		}
 		if server.name != "" {
 			if names[server.name] || config.CheckServerName(server.name) != nil {
-				w.notes.add(needless, server.at, server.name, "a server's name begins with a letter, has letters, digits, '-', '_' and '.', and is no word of pen: this one goes by its number")
+				w.notes.add(needless, server.at, server.name, "a server's name begins with a letter, has letters, digits, '-', '_' and '.', and is not a keyword: this server has only its number")
 				server.name = ""
 			}
 			names[server.name] = true

@@ -18,7 +18,7 @@ func (w *writer) cluster(s *setup) {
 	w.add("", line{s.at, []string{"cluster", s.name}})
 	w.add("", line{s.at, []string{"cluster_key", keyFile}})
 	if w.dir == "" {
-		w.notes.add(missing, s.at, "cluster_key", "make a key with `pen --genkey > cluster.key`, and copy it beside the file of each node")
+		w.notes.add(missing, s.at, "cluster_key", "generate a key with `pen --genkey > cluster.key`, and copy it beside the file of each node")
 	}
 	switch named := s.namedPeers(); {
 	case s.peers != nil:
@@ -31,11 +31,11 @@ func (w *writer) cluster(s *setup) {
 	case s.others && s.own == "" && !s.complete:
 		w.draft.Comment("", strings.Join(s.peerWords(named), " ")+" "+s.ownPeer())
 		w.notes.add(missing, s.at, "peers", "the address of this node is in no file: import again with `--peers` and the addresses of all nodes, "+
-			"or put it in the place of ADDRESS and remove the # before `peers`")
+			"or substitute it for ADDRESS and remove the # before `peers`")
 		w.openPriorities(s)
 	case len(named) < 2:
 		w.draft.Comment("", "peers "+s.ownPeer()+" ADDRESS"+s.peerPort()+" ADDRESS"+s.peerPort()+":witness")
-		w.notes.add(missing, s.at, "peers", "no file names the other nodes: import again with `--peers` and the addresses of all nodes, or write them into `peers`, alike on each node")
+		w.notes.add(missing, s.at, "peers", "no file names the other nodes: import again with `--peers` and the addresses of all nodes, or write them into `peers`, identically on each node")
 		w.openPriorities(s)
 	default:
 		w.peers(s, named, s.ownAmong(named))
@@ -90,7 +90,7 @@ func (w *writer) ownAmongGiven(s *setup, named []config.Peer) int {
 		return !p.Witness && (s.complete || indexOfPeer(named, p.Addr.Addr()) < 0)
 	})
 	if own >= 0 {
-		w.notes.add(needless, s.at, "--peers", fmt.Sprintf("the file is taken as that of %v", s.peers[own].Addr.Addr()))
+		w.notes.add(needless, s.at, "--peers", fmt.Sprintf("the file is assumed to belong to %v", s.peers[own].Addr.Addr()))
 	}
 	return own
 }
@@ -119,8 +119,8 @@ func (s *setup) ownPeer() string { return fmt.Sprintf("ADDRESS%s:prio=%d", s.pee
 // openPriorities leaves the priorities to the operator.
 func (w *writer) openPriorities(s *setup) {
 	w.preempt(s)
-	w.notes.add(missing, s.at, "priority", fmt.Sprintf("this node's is %d: in `peers` write `:prio=N` behind each node, with the priority from its own file; "+
-		"the node with the greatest is preferred", s.priority))
+	w.notes.add(missing, s.at, "priority", fmt.Sprintf("this node's is %d: in `peers` write `:prio=N` after each node, with the priority from its own file; "+
+		"the node with the highest priority is preferred", s.priority))
 }
 
 func (w *writer) preempt(s *setup) {
@@ -138,8 +138,8 @@ func (w *writer) peers(s *setup, peers []config.Peer, own int) {
 	given := slices.ContainsFunc(peers, func(p config.Peer) bool { return p.Priority != 0 })
 	if own < 0 && !given {
 		w.add("", line{s.at, s.peerWords(peers)})
-		w.notes.add(missing, s.at, "priority", "each node's file knows its own alone: write `:prio=N` behind the addresses in `peers`, alike on each node, "+
-			"and `preempt SECONDS` if the node with the greatest is to take the addresses back")
+		w.notes.add(missing, s.at, "priority", "each file has only its own node's priority: write `:prio=N` after the addresses in `peers`, identically on each node, "+
+			"and `preempt SECONDS` if the node with the highest priority should take the addresses back")
 		return
 	}
 	if !given {
@@ -154,7 +154,7 @@ func (w *writer) peers(s *setup, peers []config.Peer, own int) {
 		}
 		if peers[own].Priority = cmp.Or(s.priority, 1); !s.isPreferred || candidates > 2 {
 			guess := map[bool]string{true: "lower", false: "higher"}[first]
-			w.notes.add(missing, s.at, "priority", fmt.Sprintf("the file has only that of %v, and the others are taken as %s: compare `:prio=N` in `peers` with their files", peers[own].Addr.Addr(), guess))
+			w.notes.add(missing, s.at, "priority", fmt.Sprintf("the file has only that of %v, and the others are assumed to be %s: compare `:prio=N` in `peers` with their files", peers[own].Addr.Addr(), guess))
 		}
 	}
 	w.add("", line{s.at, s.peerWords(peers)})
