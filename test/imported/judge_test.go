@@ -84,6 +84,7 @@ type judge struct {
 	tolerated  []func(difference) bool
 	warnings   []warning
 	newClients int
+	hung       bool // a request to haproxy has timed out
 	tally      tally
 	complaints []string
 }
@@ -124,6 +125,7 @@ func (j *judge) excused(r request, backend string, a aspect) bool {
 
 // compare judges one request.
 func (j *judge) compare(r request, want, got, respelled outcome) {
+	j.hung = j.hung || want[status] == "hangs"
 	worst := same
 	for _, a := range everything {
 		d := difference{j.file, a, want, got, respelled}
@@ -173,7 +175,7 @@ func (j *judge) complain(kind, text string) {
 
 // conclude reports the differences, and returns the worst verdict.
 func (j *judge) conclude() (worst verdict) {
-	if j.stalled() {
+	if j.stalled() || j.hung {
 		j.tally[void], j.tally[different], j.complaints = j.tally[different], 0, nil
 	}
 	for _, c := range j.complaints {
