@@ -20,7 +20,7 @@ import (
 func TestStandbysServeTheirOwnAddresses(t *testing.T) {
 	rig.Slow(t)
 	s := prepare(t, "track 443 https /", "track_timeout 10",
-		"service front", "listen *:443", "serve_standby", "http", "ssl_certificate "+rig.WriteFile(t, rig.Dir(t), "a.pem", string(rig.Certificate(t))), "route * back",
+		"service front", "listen *:443", "serve_standby", "http", "ssl_certificate "+rig.WriteFile(t, rig.Dir(t), "a.pem", rig.Certificate(t)), "route * back",
 		"service back", "http", "server 0 address 10.0.1.1 port 8443")
 	var listener net.Listener
 	must(t, s.ServerHost().Do(func() (err error) { listener, err = net.Listen("tcp", "10.0.1.1:8443"); return err }))

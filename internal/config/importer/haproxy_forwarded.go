@@ -20,14 +20,14 @@ const (
 // service for each backend. It reports whether the sections ask for a mode.
 func (h *haproxy) forwarded(s *service, p, back *proxy) bool {
 	var rules []headerRule
-	option := back.get("option forwardfor")
+	options := []*statement{back.get("option forwardfor")}
 	if p.http() {
-		rules, option = p.forwardedRules, cmp.Or(p.get("option forwardfor"), option)
+		rules, options = p.forwardedRules, slices.Insert(options, 0, p.get("option forwardfor"))
 	}
 	if back != p {
 		rules = slices.Concat(rules, back.forwardedRules)
 	}
-	mode, from := h.forwardedMode(option, rules)
+	mode, from := h.forwardedMode(h.forwardFor(options), rules)
 	replacesProto, byHeader := false, 0
 	for _, r := range rules {
 		h.markTranslated(r.from.at)
@@ -70,6 +70,27 @@ func (h *haproxy) forwarded(s *service, p, back *proxy) bool {
 	return true
 }
 
+// forwardFor returns the one that counts of a frontend's and a backend's `option forwardfor`, which
+// may be nil. if-none applies only if neither omits it.
+func (h *haproxy) forwardFor(options []*statement) (counts *statement) {
+	for _, option := range slices.Compact(options) {
+		if option.hasWord("except") {
+			h.notes.add(missing, option.at, "option forwardfor except", "pen adds the address of every client: `http_forwarded keep` adds none if the header is present, whoever sent it")
+		}
+		if option.hasWord("header") {
+			h.notes.add(missing, option.at, "option forwardfor header", "the address is in X-Forwarded-For: configure the servers to read that header")
+		}
+		if counts == nil || option != nil && counts.hasWord("if-none") && !option.hasWord("if-none") {
+			counts = option
+		}
+	}
+	return counts
+}
+
+func (s *statement) hasWord(text string) bool {
+	return s != nil && slices.ContainsFunc(s.words, func(w word) bool { return w.text == text })
+}
+
 // forwardedMode is the word of http_forwarded for what happens to X-Forwarded-For, and the line that
 // decides. Without one the header passes as it is. option is `option forwardfor`, or nil; haproxy
 // carries it out after the rules.
@@ -90,17 +111,8 @@ func (h *haproxy) forwardedMode(option *statement, rules []headerRule) (mode str
 			added = r.from
 		}
 	}
-	has := func(text string) bool {
-		return option != nil && slices.ContainsFunc(option.words, func(w word) bool { return w.text == text })
-	}
-	if option != nil && added != nil && !has("if-none") && !has("header") {
+	if option != nil && added != nil && !option.hasWord("if-none") && !option.hasWord("header") {
 		h.notes.add(missing, added.at, added.subject(3), addedTwice)
-	}
-	if has("except") {
-		h.notes.add(missing, option.at, "option forwardfor except", "pen adds the address of every client: `http_forwarded keep` adds none if the header is present, whoever sent it")
-	}
-	if has("header") {
-		h.notes.add(missing, option.at, "option forwardfor header", "the address is in X-Forwarded-For: configure the servers to read that header")
 	}
 	switch {
 	case removed != nil && added == nil && option == nil:
@@ -110,7 +122,7 @@ func (h *haproxy) forwardedMode(option *statement, rules []headerRule) (mode str
 		return "remove", removed
 	case added != nil:
 		return "append", added
-	case has("if-none"):
+	case option.hasWord("if-none"):
 		return "keep", option
 	case option != nil:
 		return "append", option
@@ -130,7 +142,7 @@ func (p *proxy) isTrueProtocol(r headerRule) bool {
 		return true
 	}
 	return !slices.ContainsFunc(p.binds, func(bind *statement) bool {
-		if slices.ContainsFunc(bind.words, func(w word) bool { return w.text == "ssl" }) {
+		if bind.hasWord("ssl") {
 			return r.value != "https"
 		}
 		return r.value != "http" && p.servesPlain

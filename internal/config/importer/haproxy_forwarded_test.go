@@ -17,6 +17,7 @@ func TestForwardedHeadersKeepTheirValues(t *testing.T) {
 		{"copied", set + "For %[req.hdr(X-Forwarded-For)]", []string{"http_forwarded keep\n", "warning: http-request set-header"}},
 		{"protocol added", "http-request add-header X-Forwarded-Proto http", []string{"warning: http-request add-header"}},
 		{"not asked for", "", []string{"http\nhttp_forwarded off\n", "!warning"}},
+		{"if-none in the frontend only", "option forwardfor if-none; default_backend b; backend b; server s 10.0.0.2:80; " + option, []string{"http_forwarded append\n", "!warning"}},
 		{"one backend asks", "use_backend b if { path /b }; backend b; server s 10.0.0.2:80; " + option, []string{"9: warning: X-Forwarded-For: all routes"}},
 		{"except", "option forwardfor except 127.0.0.0/8", []string{"warning: option forwardfor except"}},
 		{"TLS ends in front", set + "Proto https", []string{"http_forwarded off\n", "header request set X-Forwarded-Proto https\n", "!warning"}},

@@ -22,7 +22,7 @@ import (
 	"pen/internal/node/self"
 )
 
-// HelperFlag, as the first argument of pen, makes it the helper. The others are for RunHelper.
+// HelperFlag makes pen the helper if it is the first argument. The others are for RunHelper.
 const HelperFlag = "--run-as-helper"
 
 const (
