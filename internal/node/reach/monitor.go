@@ -25,7 +25,7 @@ const (
 	reachQueryInterval   = 5 * time.Second        // between two queries to the other nodes
 	falseAlarmInterval   = time.Second            // between two local probes, after one found nothing wrong or was undecided
 	lateAnswerWait       = 50 * time.Millisecond  // for the other nodes, once one possible successor has answered
-	holderQueryInterval  = time.Minute            // between two queries of a standby about a service that the holder lacks too
+	holderQueryInterval  = 10 * time.Second       // between two queries of a standby about a service that the holder lacks too
 	networkCheckInterval = time.Minute            // between two calls of OnSeparateLink
 	newHolderGrace       = 3 * time.Second        // for the other nodes to see a new holder and report it
 	neighbourTimeout     = time.Second            // for neighbours to answer
