@@ -39,10 +39,29 @@ func (t *Transfers) detour(c *raftCore) string {
 	return ""
 }
 
+// witnessRelief returns a voter that serves without a lease, if this leader is a witness, or "". In
+// such a cluster the leader orders the certificates, which a witness does not. It waits while there
+// are prospects, for which a detour would bring the leadership back.
+func (t *Transfers) witnessRelief(c *raftCore) string {
+	if _, prospects := t.peers.survey(c); len(prospects) > 0 || !t.self.peerList.Load().self.Witness {
+		return ""
+	}
+	for _, id := range election.Voters(c.raft) {
+		if p := t.peers.get(id); p.alive() && (p.Why == Anycasts || p.Why == noVIP) {
+			return id
+		}
+	}
+	return ""
+}
+
 // takeDetour transfers the leadership once there has been a detour for the lifetime of a report:
 // nodes do not notice at the same moment that another has died or returned.
 func (t *Transfers) takeDetour(ctx context.Context, c *raftCore) {
 	p, to, now := &t.policy, t.detour(c), time.Now()
+	why := "the leader does not reach a possible holder"
+	if to == "" {
+		to, why = t.witnessRelief(c), RoleWitness
+	}
 	if to == "" {
 		return
 	}
@@ -53,7 +72,7 @@ func (t *Transfers) takeDetour(ctx context.Context, c *raftCore) {
 		return
 	}
 	p.detourSeen = time.Time{}
-	plan := transferPlan{to: to, why: "the leader does not reach a possible holder", detour: true, needless: func() bool { return !t.holdsNothing() }}
+	plan := transferPlan{to: to, why: why, detour: true, needless: func() bool { return !t.holdsNothing() }}
 	t.log.Info("passing the leadership on", "reason", plan.why, "member", t.label(to))
 	if err := t.transferLeadership(ctx, c, plan); err != nil {
 		t.log.Warn("passing the leadership on failed", "err", err)
