@@ -175,8 +175,9 @@ func (f *forcedChanges) save(all []state.Command) error {
 
 // applyTo returns base with the pending changes applied. A change that does not apply is skipped;
 // that is logged when it is proposed. Until the settings are known, base is returned unchanged.
-func (f *forcedChanges) applyTo(base *state.View) *state.View {
-	l := f.list.Load()
+func (f *forcedChanges) applyTo(base *state.View) *state.View { return f.list.Load().applyTo(base) }
+
+func (l *forcedList) applyTo(base *state.View) *state.View {
 	if len(l.commands) == 0 || len(base.Seed) == 0 {
 		return base
 	}

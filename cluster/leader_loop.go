@@ -20,6 +20,7 @@ func (n *Node) leaderLoop(ctx context.Context, c *raftCore) {
 		n.level.persist()
 		n.level.updateDelay(c, time.Now())
 		warnUnsaved(n.log, n.removal.clearIfCommitted(c))
+		n.Fallback.loadTail(c)
 		changed, lease, view := n.Changed(), c.elector.WatchLease(), n.Watch()
 		o := n.reports.build()
 		n.gossip.SetMeta(transport.Meta{Version: n.cfg.Version, Digest: n.digest.Load(), Applied: o.Applied, Eligible: o.Eligible, Reason: o.Why})

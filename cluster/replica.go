@@ -13,6 +13,7 @@ type replica struct {
 	fsm         *fsm
 	forced      *forcedChanges
 	uncommitted atomic.Pointer[state.View] // see LoadUncommitted; nil: not loaded
+	tail        atomic.Pointer[logTail]    // see loadTail; nil: not loaded
 	target      atomic.Uint64              // see onLeaderApplied; zero: no leader has reported
 	caughtUp    chan struct{}              // see CaughtUp
 	setCaughtUp func()                     // closes caughtUp, once
@@ -45,18 +46,21 @@ func (n *Node) Snapshot() *state.Snapshot {
 func (n *Node) Watch() <-chan struct{} { return n.replica.fsm.machine.Watch() }
 
 // view returns the committed state, or that of LoadUncommitted until this node has caught up, with
-// the forced changes applied.
+// the log's tail and the forced changes applied.
 func (r *replica) view() *state.View {
 	v := r.uncommitted.Load()
 	if v == nil || r.knowsSettings() {
-		v = r.fsm.machine.View()
+		tail := r.pendingTail() // first, or a command that is being applied could be in neither
+		if v = r.fsm.machine.View(); tail != nil {
+			v = tail.applyTo(v)
+		}
 	}
 	return r.forced.applyTo(v)
 }
 
 // isProvisional reports whether the view differs from the committed state.
 func (r *replica) isProvisional() bool {
-	return len(r.forced.commands()) > 0 || r.uncommitted.Load() != nil && !r.knowsSettings()
+	return len(r.forced.commands()) > 0 || r.pendingTail() != nil || r.uncommitted.Load() != nil && !r.knowsSettings()
 }
 
 // isCaughtUp reports whether all that was committed at the start is applied.

@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"pen/cluster/internal/election"
+	"pen/state"
+)
+
+// A logTail is the commands that the survivor of a pair has received but not applied. The leader may
+// have acknowledged them, and died before it sent the commit index. They are on both disks, so any
+// later leader commits them.
+type logTail struct {
+	forcedList
+	last uint64 // the index of the last command
+}
+
+// pendingTail returns the tail until raft has applied all of it, and then nil. Request ids keep a
+// command from taking effect twice meanwhile.
+func (r *replica) pendingTail() *logTail {
+	if t := r.tail.Load(); t != nil && t.last > r.fsm.applied.Load() {
+		return t
+	}
+	return nil
+}
+
+// loadTail adds the tail to the view of a node in fallback.
+func (f *Fallback) loadTail(c *raftCore) {
+	if !c.elector.InFallback() || !f.replica.knowsSettings() {
+		return
+	}
+	for _, id := range election.Voters(c.raft) {
+		if id == c.id {
+			continue
+		}
+		t := c.readTail(f.replica.fsm.applied.Load(), c.elector.StatusOf(id).LedTerm)
+		if was := f.replica.tail.Load(); t.last > 0 && (was == nil || was.last < t.last) {
+			f.replica.tail.Store(t)
+			f.viewChanged()
+		}
+	}
+}
+
+// readTail returns the commands after applied, up to the last entry from the leader of term. Later
+// entries are this node's own, and may yet be discarded.
+func (c *raftCore) readTail(applied, term uint64) *logTail {
+	var t logTail
+	shared := false
+	for i := c.raft.LastIndex(); i > applied; i-- {
+		var l raft.Log
+		if c.logs.GetLog(i, &l) != nil {
+			break // the rest is in a snapshot
+		}
+		if shared = shared || l.Term == term; !shared || l.Type != raft.LogCommand {
+			continue
+		}
+		if command, err := state.Decode(l.Data); err == nil && hasRequestID(command) {
+			t.commands, t.last = append(t.commands, command), max(t.last, i)
+		}
+	}
+	slices.Reverse(t.commands)
+	return &t
+}
