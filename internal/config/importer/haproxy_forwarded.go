@@ -28,7 +28,8 @@ func (h *haproxy) forwarded(s *service, p, back *proxy) bool {
 		rules = slices.Concat(rules, back.forwardedRules)
 	}
 	mode, from := h.forwardedMode(h.forwardFor(options), rules)
-	replacesProto, byHeader := false, 0
+	var protoRules []headerRule // those that replace what the client has sent
+	byHeader := 0
 	for _, r := range rules {
 		h.markTranslated(r.from.at)
 		if from = cmp.Or(from, r.from); r.name != forwardedProto {
@@ -38,25 +39,25 @@ func (h *haproxy) forwarded(s *service, p, back *proxy) bool {
 		switch {
 		case slices.ContainsFunc(p.headers, isRule), slices.ContainsFunc(back.headers, isRule): // `header` does it
 			byHeader++
-			replacesProto = true
+			protoRules = append(protoRules, r)
 		case !p.isTrueProtocol(r):
 			h.notes.add(missing, r.from.at, r.from.subject(4), "pen sends the protocol that the client used: `header request set X-Forwarded-Proto` sends another, without a condition")
 		case r.action == "add" && mode != "remove":
 			h.notes.add(missing, r.from.at, r.from.subject(3), "pen adds this header only if the client has sent none: `header request set X-Forwarded-Proto $scheme` replaces the client's")
 		case r.action == "add":
 		case mode == "":
-			mode, replacesProto = "remove", true
+			mode, protoRules = "remove", append(protoRules, r)
 			h.notes.add(missing, r.from.at, r.from.subject(3), "`http_forwarded remove` replaces the client's X-Forwarded-For, too: behind another proxy use `append`")
 		case mode != "remove":
 			h.notes.add(missing, r.from.at, r.from.subject(3), "an X-Forwarded-Proto that the client sends passes now: `http_forwarded remove` replaces it, and the client's X-Forwarded-For")
 		default:
-			replacesProto = true
+			protoRules = append(protoRules, r)
 		}
 	}
 	if from == nil || mode == "" && len(rules) == byHeader {
 		return false
 	}
-	if mode == "remove" && !replacesProto {
+	if mode == "remove" && !p.reachAllClients(protoRules) {
 		h.notes.add(missing, from.at, "X-Forwarded-For", "`http_forwarded remove` replaces the client's X-Forwarded-Proto, too")
 	}
 	switch mode, other := cmp.Or(mode, "keep"), s.value("http_forwarded"); other {
@@ -68,6 +69,18 @@ func (h *haproxy) forwarded(s *service, p, back *proxy) bool {
 		h.notes.add(missing, from.at, from.subject(3), "all routes of a service have one `http_forwarded`, here "+other+": this backend needs "+mode)
 	}
 	return true
+}
+
+// reachAllClients reports whether one of the rules applies to each client of the frontend p that gets
+// to a server.
+func (p *proxy) reachAllClients(rules []headerRule) bool {
+	missesTLS := slices.ContainsFunc(p.binds, func(bind *statement) bool { return bind.hasWord("ssl") })
+	missesPlain := p.servesPlain
+	for _, r := range rules {
+		withTLS, without, _ := p.tlsCondition(r.condition)
+		missesTLS, missesPlain = missesTLS && !withTLS, missesPlain && !without
+	}
+	return !missesTLS && !missesPlain
 }
 
 // forwardFor returns the one that counts of a frontend's and a backend's `option forwardfor`, which

@@ -22,6 +22,8 @@ func TestForwardedHeadersKeepTheirValues(t *testing.T) {
 		{"except", "option forwardfor except 127.0.0.0/8", []string{"warning: option forwardfor except"}},
 		{"TLS ends in front", set + "Proto https", []string{"http_forwarded off\n", "header request set X-Forwarded-Proto https\n", "!warning"}},
 		{"true protocol", set + "For %[src]; " + set + "Proto https if { ssl_fc }; " + set + "Proto http unless { ssl_fc }", []string{"http_forwarded remove\n", "!warning"}},
+		{"protocol of TLS clients only", set + "For %[src]; " + set + "Proto https if { ssl_fc }", []string{"6: warning: X-Forwarded-For: `http_forwarded remove` replaces"}},
+		{"protocol of plain clients only", "bind :443 ssl crt a.pem; " + set + "For %[src]; " + set + "Proto http unless { ssl_fc }", []string{"7: warning: X-Forwarded-For"}},
 		{"TLS alone", "bind :443 ssl crt a.pem; redirect scheme https code 301 if !{ ssl_fc }; " + set + "For %[src]; " + set + "Proto https", []string{"!warning"}},
 		{"the client's protocol is replaced", option + set + "Proto http", []string{"http_forwarded append\n", "header request set X-Forwarded-Proto http\n", "!warning"}},
 		{

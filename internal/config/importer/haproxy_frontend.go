@@ -67,6 +67,7 @@ func (p *proxy) upgradeToHTTP() {
 	}
 	text := "in `mode tcp` haproxy applies this to the clients of HTTP backends, and the new file to nobody"
 	if withHTTP == backends {
+		p.upgraded = true
 		p.set["mode"] = &statement{at: p.at, words: []word{{text: "mode"}, {text: "http"}}}
 		text = "in `mode tcp` haproxy applies this after it has chosen a backend, and the new file before"
 	}
@@ -90,6 +91,7 @@ func (h *haproxy) serve(to *setup, p *proxy) {
 		p.leaveOut(danger, "no usable listen address remains")
 		return
 	}
+	p.reportUnawaited()
 	f := newFrontend(to, p, listeners)
 	plans, uses := make([][]plannedRoute, len(listeners)), map[*proxy]int{}
 	for i := range listeners {

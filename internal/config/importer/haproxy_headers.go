@@ -116,7 +116,7 @@ func (p *proxy) tlsCondition(condition string) (withTLS, without, ok bool) {
 // headerLines gives s the header rules of sections, which are in the order that a request passes.
 // l is where its clients come, or nil for a service behind routes.
 func (h *haproxy) headerLines(s *service, front *proxy, l *listener, sections ...*proxy) {
-	count := 0
+	count, inEffect := 0, map[string][]state.HeaderRule{}
 	for _, r := range inOrderOfEffect(slices.Compact(slices.Clone(sections))) {
 		rule, _ := r.section.penRule(r.headerRule) // it was checked
 		withTLS, without, _ := r.section.tlsCondition(r.condition)
@@ -127,10 +127,16 @@ func (h *haproxy) headerLines(s *service, front *proxy, l *listener, sections ..
 			h.notes.add(missing, r.from.at, r.from.subject(3), "behind a route `header` cannot depend on TLS: put the rule into the service that listens")
 		case l != nil && (l.tls && !withTLS || !l.tls && !without):
 		case !r.response && strings.EqualFold(r.name, forwardedProto) && s.value("http_forwarded") == "remove" && front.isTrueProtocol(r.headerRule):
+		case rule.Action == state.HeaderAdd && slices.Contains(inEffect[rule.Header()], rule):
+			h.notes.add(missing, r.from.at, r.from.subject(3), "another rule adds the same value, which haproxy sends twice and pen once")
 		case count == state.MaxHeaderRules:
 			h.notes.add(danger, r.from.at, r.from.subject(3), fmt.Sprintf("a service has at most %d header rules: the rest is left out", state.MaxHeaderRules))
 		default:
 			count++
+			if rule.Action != state.HeaderAdd {
+				delete(inEffect, rule.Header())
+			}
+			inEffect[rule.Header()] = append(inEffect[rule.Header()], rule)
 			s.say(r.from.at, strings.Fields(rule.String())...)
 			h.markWithLists(r.section, r.from)
 			h.valueDifferences(front, r.from, rule)
@@ -187,11 +193,11 @@ func (h *haproxy) valueDifferences(front *proxy, from *statement, rule state.Hea
 	}
 }
 
-// routedHeaders reports rules of a frontend whose order matters, and is another behind a route.
+// routedHeaders reports rules of a frontend that apply in another order behind a route.
 func (h *haproxy) routedHeaders(front, back *proxy) {
 	for _, r := range front.headers {
 		clashes := func(other headerRule) bool {
-			return other.response && strings.EqualFold(other.name, r.name) && (r.action != "add" || other.action != "add")
+			return other.response && strings.EqualFold(other.name, r.name)
 		}
 		if r.response && back != front && slices.ContainsFunc(back.headers, clashes) {
 			h.notes.add(missing, r.from.at, r.from.subject(3), "a backend has a rule for this header too, which pen applies last and haproxy first: remove one of them")

@@ -14,6 +14,12 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 			"header with TLS alone", tls + "http-response set-header X-A b if { ssl_fc }; http-response set-header X-A c unless { ssl_fc }",
 			[]string{"listen 80\nheader response set X-A c\nserver", "a.pem\nheader response set X-A b\nserver", "!warning"},
 		},
+		{"added twice", "http-request add-header A b; http-request add-header A b", []string{"7: warning: http-request add-header A: another rule adds"}},
+		{"added anew", "http-request add-header A b; http-request del-header A; http-request add-header A b", []string{"remove A\nheader request add A b\n", "!warning"}},
+		{
+			"added on both sides of a route", "http-response add-header A front; use_backend b if { path /b }; backend b; server s 10.0.0.2:80; http-response add-header A back",
+			[]string{"6: warning: http-response add-header A: a backend has"},
+		},
 		{"header with a condition", "http-request set-header X-A b if { path /c }", []string{"!header request", "warning: http-request set-header X-A: `header` has no conditions"}},
 		{"header by a pattern", "http-request del-header X- -m beg", []string{"!header request", "danger: http-request del-header"}},
 		{"unknown sample", "http-request set-header X-A %[uuid()]", []string{"!header request", "warning: http-request set-header X-A: a value"}},

@@ -41,7 +41,7 @@ func TestFormsOfConditions(t *testing.T) {
 	for _, c := range []translation{
 		{"name with a port", "use_backend b if { hdr(host) -i a.org a.org:443 }", routed},
 		{"only with another port", "use_backend b if { hdr(host) a.org:81 }", []string{"danger: use_backend: routes ignore the port"}},
-		{"mode tcp before mode http", "mode tcp; use_backend b if { hdr(host) a.org }", routed},
+		{"mode tcp before mode http", "mode tcp; tcp-request inspect-delay 5s; tcp-request content accept if HTTP; use_backend b if { hdr(host) a.org }", routed},
 		{"regular expression", "use_backend b if { hdr_reg(host) -i ^a[.]org$ }", routed},
 		{"variable", `acl n var(txn.h) -m str -i a.org; acl crt var(txn.h) -m reg -i ^([^\.]*)\.org(:([0-9]){1,5})?$; http-request set-var(txn.h) hdr(host); use_backend b if n crt`, routed},
 		{"variable set twice", "http-request set-var(txn.h) hdr(host); http-request set-var(txn.h) path if METH_GET; use_backend b if { var(txn.h) -m str a.org }", []string{"!\nroute", "danger: use_backend"}},

@@ -33,6 +33,7 @@ type proxy struct {
 	variables   map[string]string  // the fetch for which var(NAME) stands
 	refusesAll  bool               // it has a refusal and no servers
 	reads       bool               // its services can parse requests
+	upgraded    bool               // its `mode http` is from upgradeToHTTP
 	servesPlain bool               // servers get requests of clients without TLS
 
 	asFrontend, asBackend int          // services with servers that were made of it

@@ -1,0 +1,43 @@
+package importer
+
+import "slices"
+
+// In `mode tcp` haproxy waits for a client's first bytes only at a `tcp-request content` rule that
+// needs them, and only with an inspect-delay. Otherwise its rules see whatever happens to have
+// arrived. pen always waits before it routes.
+
+func (p *proxy) inspectDelay(s *statement) {
+	p.set["inspect-delay"] = s
+	p.h.notes.add(needless, s.at, s.subject(2), byItself)
+}
+
+// testsAny reports whether the rule's condition looks at one of the samples.
+func (r *rule) testsAny(samples ...sample) bool {
+	return slices.ContainsFunc(r.when.tests, func(t *test) bool { return slices.Contains(samples, t.sample) })
+}
+
+func (r *rule) needsData() bool { return r.testsAny(ofPath, ofHost, ofPassedSNI) }
+
+// reportUnawaited reports where a frontend may test a name or a path that has not arrived yet.
+func (p *proxy) reportUnawaited() {
+	if p.http() && !p.upgraded {
+		return
+	}
+	delays, last := p.set["inspect-delay"] != nil, -1
+	for i, r := range p.rules {
+		if r.needsData() {
+			last = i
+		}
+	}
+	for _, r := range p.rules[:last+1] {
+		switch {
+		case r.stage != atContent && r.stage != atSwitch:
+		case r.stage == atContent && delays && (r.needsData() || r.testsAny(ofHTTP, ofHello, ofUnknown)):
+			return
+		case r.needsData():
+			r.report(danger, "haproxy does not wait for the client's data here, so it may have skipped this rule, which always applies now")
+		case r.accepts && delays:
+			r.report(danger, "haproxy does not wait for the data of these clients, so they may have missed the rules for names and paths, which always apply now")
+		}
+	}
+}
