@@ -334,7 +334,7 @@ func dataOfBackup(t testing.TB, p *place) string {
 
 // traffic is what a process has measured since its start, the connection slots that its machine
 // allows, and the directory in which it ran.
-var traffic = regexp.MustCompile(`sx \d+ rx \d+|first_byte_ms \d+|conn \d+ max \d+ waiting|\S*/pen-lab-\S+`)
+var traffic = regexp.MustCompile(`sx \d+ rx \d+|first_byte_ms \d+|conn \d+( max \d+ waiting)?|\S*/pen-lab-\S+`)
 
 // same compares with what the released version said. Clients come in another order, so
 // that choosing anew would give them other servers.
