@@ -170,6 +170,8 @@ func (f *frontend) withoutRoutes(s *service, l *listener, d decision) {
 		if s.say(d.by.at, strings.Fields(d.answer)...); d.answer != toHTTPS {
 			h.headerLines(s, f.proxy, l, f.proxy, d.by.section)
 		}
+	default:
+		s.closed = true
 	}
 }
 

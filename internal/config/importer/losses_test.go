@@ -58,6 +58,7 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"the only backend", "frontend f; bind :81; use_backend web if { src 10.0.0.0/8 }", []string{"acl f permit 10.0.0.0/8\n", "listen 81\nclient_acl f\n"}},
 		{"listen with a backend", "default_backend other; backend other; server o 10.0.0.7:80", []string{"address 10.0.0.7", "!address 10.0.0.1"}},
 		{"disabled backend", "frontend f; bind :81; default_backend b; backend b; disabled; server o 10.0.0.7:80", []string{"!address 10.0.0.7"}},
+		{"TCP without a server", "frontend f; mode tcp; bind :81", []string{"listen 81\nclient_acl f\n", "all clients are refused"}},
 		{"exporter", "frontend f; bind :8404; http-request use-service prometheus-exporter", []string{"warning", "`metrics PORT`"}},
 		{"line for each request", "log 127.0.0.1 local0; option httplog", []string{"http_log\n", "!warning"}},
 		{"no requests to log", "mode tcp; log 127.0.0.1 local0; option httplog", []string{"!warning"}},

@@ -61,6 +61,7 @@ type service struct {
 	routes  []route
 
 	everyNode bool // the source serves it on standbys too
+	closed    bool // it refuses all clients, as the source does
 
 	table   string // names the memory of clients, which services with the same name share
 	follows *service
@@ -241,7 +242,7 @@ func (s *setup) withoutItself(notes *Notes) {
 	}
 	// One behind a route stays, or its clients would take another route.
 	s.services = slices.DeleteFunc(s.services, func(o *service) bool {
-		return o.listen != "" && len(o.servers)+len(o.routes) == 0 && !o.answersItself()
+		return o.listen != "" && len(o.servers)+len(o.routes) == 0 && !o.answersItself() && !o.closed
 	})
 }
 
