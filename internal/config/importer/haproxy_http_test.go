@@ -51,6 +51,10 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 		{"answers come first", "use_backend b if { path_beg /x/y/ }; http-request deny if { path_beg /x/ }; backend b; server s 10.0.0.2:80", []string{"route */x/* web-403\n", "!route */x/y"}},
 		{"listen as a backend", "http-request deny if { path_beg /x/ }; frontend f; bind :81; default_backend web", []string{"route */x/* web-403-2\n", "!warning"}},
 		{"redirect a name", "redirect prefix https://www.a.org code 301 if { hdr(host) -i a.org }", []string{"route a.org web-redirect\n", "redirect to https://www.a.org$path 301\n", "!warning"}},
+		{
+			"refusal before a redirect", "monitor-uri /up; http-request deny unless { src 10.0.0.0/8 }; redirect scheme https code 301",
+			[]string{"8: warning: redirect: behind a route `redirect https` ignores"},
+		},
 		{"redirect all", "frontend f; bind :81; http-request redirect location https://a.org/b", []string{"redirect to https://a.org/b 302\n", "!warning"}},
 		{"redirect to a directory", "redirect location /docs/ if { path /docs }", []string{"route *=/docs web-redirect\n", "redirect to /docs/ 302\n", "!warning"}},
 		{"deny after a cut", `http-request replace-path /x/(.*) /\1; http-request deny if { path_beg /admin/ }`, []string{"route */admin/* web-403\nroute */x/admin/* web-403\n"}},
