@@ -313,7 +313,8 @@ func TestTLSBadFilesChangeNothing(t *testing.T) {
 		want   string
 	}{
 		{state.OptTLSCertificate, in("none"), "read " + in("none") + ": no such file or directory"},
-		{state.OptTLSCertificate, s.dir, "read " + s.dir + ": is not a regular file"},
+		{state.OptTLSCertificate, empty, "read " + empty + ": has no certificate file"},
+		{state.OptTLSKey, s.dir, "read " + s.dir + ": is not a regular file"},
 		{state.OptTLSCertificate, in("long"), "read " + in("long") + ": is longer than 4194304 bytes"},
 		{state.OptTLSCertificate, in("text"), "certificate " + in("text") + ": has no PEM block CERTIFICATE"},
 		{state.OptTLSCertificate, in("leaf.pem"), "key " + in("leaf.pem") + ": has no PEM block PRIVATE KEY"},
