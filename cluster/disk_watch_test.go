@@ -157,6 +157,7 @@ func TestDiskOfAll(t *testing.T) {
 	t.Parallel()
 	disks := [2]*sickDisk{{}, {}}
 	c := newTestCluster(t, 2)
+	c.hb = time.Second // a longer pause of the machine ends the term, and no election works without the disk
 	c.opened = func(i int, n *Node) { n.store.Health.Inject = disks[i].under }
 	for i := range 2 {
 		c.start(i)
