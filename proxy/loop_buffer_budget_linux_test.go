@@ -3,8 +3,10 @@ package proxy
 import (
 	"errors"
 	"io"
+	"net"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // pour writes until the connection fails.
@@ -25,7 +27,13 @@ func TestStalledReadersAreResetBeyondTheBudget(t *testing.T) {
 		t.Errorf("got %+v, want a quarter of the memory", b)
 	}
 	for range 100 {
-		if _, err := s.dial().Read(make([]byte, 1)); err != nil && !errors.Is(err, syscall.ECONNRESET) {
+		c, err := net.DialTimeout("tcp", s.Address(""), hangs) // the reset can come before this returns
+		if err == nil {
+			t.Cleanup(func() { c.Close() })
+			c.SetDeadline(time.Now().Add(hangs))
+			_, err = c.Read(make([]byte, 1))
+		}
+		if err != nil && !errors.Is(err, syscall.ECONNRESET) {
 			t.Fatal(err)
 		}
 		if b := s.Buffers(); b.Bytes > b.MaxBytes {
