@@ -85,8 +85,8 @@ func (d *daemon) handOver(ctx context.Context, conn *hotupgrade.Conn) (s *succes
 			d.handingOver.Store(false)
 		}
 	}()
-	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Now()) })()
 	conn.SetTimeout(handoverTimeout)
+	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Now()) })()
 	m, err := receive(conn, hotupgrade.Request)
 	if err != nil {
 		return nil, err

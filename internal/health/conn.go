@@ -20,7 +20,7 @@ var errTooLong = fmt.Errorf("the answer is longer than %d KiB", maxAnswer>>10)
 type conn struct {
 	net.Conn
 	datagrams bool
-	stop      func() bool
+	stop      func()
 	received  int    // bytes read so far
 	head      []byte // the first of them
 	end       error  // error of the last read, which buffered readers may hide
@@ -36,8 +36,22 @@ func dial(ctx context.Context, s *Server, network string) (*conn, error) {
 	if end, ok := ctx.Deadline(); ok {
 		c.SetDeadline(end)
 	}
-	stop := context.AfterFunc(ctx, func() { c.SetDeadline(time.Unix(1, 0)) })
-	return &conn{Conn: c, datagrams: network == "udp", stop: stop}, nil
+	return &conn{Conn: c, datagrams: network == "udp", stop: interruptWith(ctx, c)}, nil
+}
+
+// interruptWith makes c's reads and writes fail when ctx ends. Once stop has returned, it leaves
+// c's deadline alone. Call stop only once.
+func interruptWith(ctx context.Context, c net.Conn) (stop func()) {
+	interrupted := make(chan struct{})
+	prevent := context.AfterFunc(ctx, func() {
+		c.SetDeadline(time.Unix(1, 0))
+		close(interrupted)
+	})
+	return func() {
+		if !prevent() {
+			<-interrupted
+		}
+	}
 }
 
 func (c *conn) Read(b []byte) (int, error) {

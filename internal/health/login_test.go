@@ -158,3 +158,36 @@ func TestWithheldPasswordKeepsOnlyAServerThatHasPassed(t *testing.T) {
 		}
 	})
 }
+
+// lateInterrupt is a connection on which a deadline in the past takes effect late, as when the
+// goroutine that sets it has to wait for a processor.
+type lateInterrupt struct{ net.Conn }
+
+func (c lateInterrupt) SetDeadline(at time.Time) error {
+	if !at.IsZero() && at.Before(time.Now()) {
+		time.Sleep(2 * time.Millisecond)
+	}
+	return c.Conn.SetDeadline(at)
+}
+
+// Read returns late too, so that a context with the same deadline has ended by then.
+func (c lateInterrupt) Read(b []byte) (int, error) {
+	defer time.Sleep(time.Millisecond)
+	return c.Conn.Read(b)
+}
+
+func TestTimeoutOfACheckDoesNotEndItsPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Second) }) // for the last interrupt
+		s, logins := scripted(script{says: greeting, keeps: true}), atomic.Int64{}
+		dial := s.Dial
+		s.Dial = func(ctx context.Context, network string) (net.Conn, error) {
+			logins.Add(1)
+			c, err := dial(ctx, network)
+			return lateInterrupt{c}, err
+		}
+		if watched(t, "mysql", s, shortestLoginPause); logins.Load() != 1 {
+			t.Errorf("got %d logins, want 1", logins.Load())
+		}
+	})
+}

@@ -63,7 +63,7 @@ func (p *loginPause) sitOut(ctx context.Context, waiting net.Conn) {
 		<-ctx.Done()
 	} else {
 		waiting.SetDeadline(time.Time{})
-		stop := context.AfterFunc(ctx, func() { waiting.SetDeadline(time.Unix(1, 0)) })
+		stop := interruptWith(ctx, waiting)
 		_, _ = waiting.Read(make([]byte, 512))
 		stop()
 		waiting.Close()
