@@ -164,13 +164,19 @@ var ruleScenarios = []httpScenario{
 		}
 		s.want(fmt.Sprint(s.Stats("gone").HTTP.OwnResponses[503]), "0") // no error of pen's
 	}},
-	{name: "respond obeys client_acl", run: func(s *httpRig) {
+	{name: "respond and redirect obey client_acl", run: func(s *httpRig) {
 		s.route("*", "inner")
 		s.apply(
 			state.AppendACL{List: 1, Entry: state.ACLEntry{Permit: true, Addr: netip.MustParseAddr("10.0.0.0"), Mask: netip.MustParseAddr("255.0.0.0")}},
 			state.Set{Service: "inner", Option: state.OptClientACL, Value: state.Int(1)},
 			state.Set{Service: "inner", Option: state.OptRespond, Value: state.Text("200")},
 		)
+		s.want(s.do("GET", "/", nil)[:3], "403")
+		s.apply(
+			state.Set{Service: "inner", Option: state.OptRespond, Value: state.Text("")},
+			state.Set{Service: "inner", Option: state.OptRedirect, Value: state.Int(443)},
+		)
+		s.client = s.newClient()
 		s.want(s.do("GET", "/", nil)[:3], "403")
 	}},
 	{name: "redirect to a URL", run: func(s *httpRig) {

@@ -137,7 +137,7 @@ func (f *frontend) dispatch(from requester, head []byte) destination {
 		return d
 	}
 	switch settings := &to.settings.Load().HTTP; {
-	case settings.RedirectPort != 0 && !from.secure:
+	case settings.RedirectPort != 0 && !from.secure && !to.backend.DeniedByACL(from.addr):
 		if redirect := http1.RedirectToHTTPS(&target, settings.RedirectPort); redirect != nil {
 			return destination{answerer: to, cause: Redirected, response: redirect}
 		}

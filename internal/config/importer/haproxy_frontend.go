@@ -247,9 +247,6 @@ func (f *frontend) target(d decision, l *listener) *service {
 	if f.restrict(s, "client_acl", d.clients); d.answer != "" {
 		s.say(d.by.at, strings.Fields(d.answer)...)
 	}
-	if d.answer == toHTTPS && d.clients != "" {
-		d.by.report(missing, "behind a route `redirect https` ignores `client_acl`, so clients that were refused for their address get the redirect too")
-	}
 	if d.back == nil {
 		return s
 	}

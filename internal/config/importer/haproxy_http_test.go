@@ -53,7 +53,7 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 		{"redirect a name", "redirect prefix https://www.a.org code 301 if { hdr(host) -i a.org }", []string{"route a.org web-redirect\n", "redirect to https://www.a.org$path 301\n", "!warning"}},
 		{
 			"refusal before a redirect", "monitor-uri /up; http-request deny unless { src 10.0.0.0/8 }; redirect scheme https code 301",
-			[]string{"8: warning: redirect: behind a route `redirect https` ignores"},
+			[]string{"client_acl web-redirect\nredirect https\n", "!warning: redirect"},
 		},
 		{"redirect all", "frontend f; bind :81; http-request redirect location https://a.org/b", []string{"redirect to https://a.org/b 302\n", "!warning"}},
 		{"redirect to a directory", "redirect location /docs/ if { path /docs }", []string{"route *=/docs web-redirect\n", "redirect to /docs/ 302\n", "!warning"}},
