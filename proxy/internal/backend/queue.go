@@ -13,6 +13,7 @@ import (
 
 	"pen/internal/base/inet"
 	"pen/internal/base/wait"
+	"pen/proxy/internal/balance"
 	"pen/state"
 )
 
@@ -184,6 +185,7 @@ func (s *Service) serveQueue(limit int) {
 			w.Resume(sel, nil)
 			continue
 		}
+		s.keepTurn(cfg, w, &sel, now)
 		v, found := s.nextRegularServer(cfg, &sel, w.client, now)
 		if !found {
 			if limit--; limit <= 0 {
@@ -197,6 +199,18 @@ func (s *Service) serveQueue(limit int) {
 			v.release()
 		}
 		room = s.roomFor(cfg, now)
+	}
+}
+
+// keepTurn makes the server that a round robin chose for w the first choice of sel, which is a dry
+// run and so the same for all queued clients. A second turn for each would skip every other server.
+func (s *Service) keepTurn(cfg *serviceConfig, w *Waiter, sel *Selection, now state.Time) {
+	q := cfg.pickParamsOf(sel, w.client)
+	if sel.origin != byMethod || q.Method != balance.RoundRobin && q.Method != balance.WeightedRoundRobin {
+		return
+	}
+	if sel.index = w.selection.index; !cfg.usable(int(sel.index)) || cfg.isSkipped(cfg.slots[sel.index].server, now) {
+		sel.index = int16(s.pickServer(cfg, q, now, true))
 	}
 }
 

@@ -99,3 +99,54 @@ func TestCookieWaitsForItsServer(t *testing.T) {
 	w.server(0, func(s *state.Server) { s.State = state.Maint }, state.FieldState)
 	expect("its server is taken out", "B")
 }
+
+// TestQueuedClientsKeepTheirTurns: no new client advances the round robin while they leave the queue.
+func TestQueuedClientsKeepTheirTurns(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		method   state.Set
+		cookie   bool
+		takenOut bool // the servers, while the clients arrive
+		want     [2]int
+	}{
+		{name: "round robin", method: state.Set{Option: state.OptRoundRobin, Value: state.Bool(true)}, want: [2]int{10, 10}},
+		{name: "new cookies", method: state.Set{Option: state.OptRoundRobin, Value: state.Bool(false)}, cookie: true, want: [2]int{10, 10}},
+		{name: "canary", method: state.Set{Option: state.OptWeightedRoundRobin, Value: state.Int(int(state.WeightedOn))}, want: [2]int{2, 18}},
+		{name: "no turn yet", method: state.Set{Option: state.OptWeightedRoundRobin, Value: state.Int(int(state.WeightedOn))}, takenOut: true, want: [2]int{2, 18}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld(t, 2)
+			setBoth := func(limit int, takenOut bool) {
+				var ops []state.Op
+				for i, weight := range []int{10, 90} {
+					srv := state.Server{Soft: limit, Weight: weight}
+					if takenOut {
+						srv.State = state.Maint
+					}
+					ops = append(ops, state.SetServer{Index: i, Fields: state.FieldSoft | state.FieldWeight | state.FieldState, Server: srv})
+				}
+				w.apply(ops...)
+			}
+			w.apply(c.method, state.Set{Option: state.OptQueue, Value: state.Int(20)})
+			setBoth(1, false)
+			w.connect("10.9.0.1")
+			w.connect("10.9.0.2")
+			setBoth(1, c.takenOut)
+			var got [2]int
+			for i := range 20 {
+				var sel Selection
+				if c.cookie {
+					sel = w.SelectByCookie(clientN(i), state.None, w.now)
+				} else {
+					sel = w.Select(clientN(i), 1, w.now)
+				}
+				w.Enqueue(&Waiter{Resume: func(_ Selection, v *Server) bool { got[v.index]++; return true }}, &sel, clientN(i), 1)
+			}
+			setBoth(100, false)
+			w.serveQueue(maxQueueScan)
+			if got != c.want {
+				t.Errorf("got %v, want %v", got, c.want)
+			}
+		})
+	}
+}

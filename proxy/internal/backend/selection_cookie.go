@@ -29,15 +29,20 @@ func (s *Service) SelectByCookie(client netip.Addr, named int, now state.Time) S
 func (s *Service) chooseByCookie(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time, commit bool) {
 	named := int(sel.remembered)
 	if !cfg.takesBack(named, client, now) && (!cfg.Stubborn || !cfg.usable(named) || cfg.isRelieved(&cfg.slots[named], now)) {
-		q := cfg.pickParamsFor(client, 0)
-		if q.Method == balance.Hash || q.Method == balance.Compat {
-			q.Method = balance.RoundRobin
-		}
-		if sel.index = int16(s.pickServer(cfg, q, now, commit)); sel.index != state.None || !cfg.usable(named) {
+		if sel.index = int16(s.pickServer(cfg, cfg.pickParamsOf(sel, client), now, commit)); sel.index != state.None || !cfg.usable(named) {
 			return
 		}
 	}
 	sel.index, sel.origin = sel.remembered, byMemory
+}
+
+// pickParamsOf is pickParamsFor, but spreads new cookies whatever the client's address.
+func (cfg *serviceConfig) pickParamsOf(sel *Selection, client netip.Addr) balance.Params {
+	q := cfg.pickParamsFor(client, 0)
+	if sel.clientSlot == byCookie && (q.Method == balance.Hash || q.Method == balance.Compat) {
+		q.Method = balance.RoundRobin
+	}
+	return q
 }
 
 // takesBack reports whether server i is available to a client whose cookie names it.

@@ -99,7 +99,7 @@ func (s *Service) enterNextRank(cfg *serviceConfig, sel *Selection, client netip
 
 // chooseAgain starts a selection over, if the method finds a server.
 func (s *Service) chooseAgain(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) {
-	if i := s.pickServer(cfg, cfg.pickParamsFor(inet.Canonical(client), 0), now, true); i != state.None {
+	if i := s.pickServer(cfg, cfg.pickParamsOf(sel, inet.Canonical(client)), now, true); i != state.None {
 		sel.index, sel.stage, sel.origin = int16(i), chosen, byMethod
 	}
 }
