@@ -88,7 +88,7 @@ func TestCheckNamesWhoHasThePort(t *testing.T) {
 func TestCheckLooksWithTheEyesOfTheUser(t *testing.T) {
 	tier.NeedRoot(t)
 	dir := t.TempDir()
-	for at := dir; at != "/tmp" && at != "/"; at = filepath.Dir(at) {
+	for _, at := range []string{dir, filepath.Dir(dir)} { // both are the test's own
 		if err := os.Chmod(at, 0o755); err != nil {
 			t.Fatal(err)
 		}
