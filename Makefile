@@ -74,7 +74,7 @@ peers: ## the programs that tests and benchmarks run beside ours (Debian; root)
 fuzz: ## every fuzz test for FUZZTIME
 	.ci/fuzz $(FUZZTIME)
 
-bench: build peers ## beside haproxy, nginx and keepalived, in a quarter of an hour (root); writes docs/benchmarks.md
+bench: build peers ## beside haproxy, nginx and keepalived, in half an hour (root); writes docs/benchmarks.md
 	go build -trimpath -o bin/ ./bench ./bench/failover
 	go run ./bench/page
 
