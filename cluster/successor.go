@@ -153,10 +153,11 @@ func (w successorWait) run(ctx context.Context, best election.Candidate) string 
 }
 
 // succeedsHolder reports whether this node leads by a transfer from the last holder, and has not
-// held the addresses since.
+// held the addresses since. A detour passes on only the leadership.
 func (t *Transfers) succeedsHolder() bool {
 	own := t.leaders.record.load().own
-	return strings.HasPrefix(own.Reason, ChangeTransfer) && own.Term == t.self.status.load().lastHeld.Term+1
+	return strings.HasPrefix(own.Reason, ChangeTransfer) && !strings.HasSuffix(own.Reason, detourReason) &&
+		own.Term == t.self.status.load().lastHeld.Term+1
 }
 
 // HasSuccessor reports whether another node leads in a term after the given one. It also works

@@ -12,6 +12,9 @@ import (
 // leadership to a voter that hears that node. Passing it on blindly would never end while no node
 // can hold the addresses.
 
+// detourReason is the reason of such a transfer. The next leader acts on it, see succeedsHolder.
+const detourReason = "the leader does not reach a possible holder"
+
 // survey returns the other voters that this node does not hear, and those that it hears and that
 // may be able to hold addresses. One without settings cannot tell until it has a leader.
 func (t *peerTable) survey(c *raftCore) (unheard, prospects []ID) {
@@ -58,7 +61,7 @@ func (t *Transfers) witnessRelief(c *raftCore) string {
 // nodes do not notice at the same moment that another has died or returned.
 func (t *Transfers) takeDetour(ctx context.Context, c *raftCore) {
 	p, to, now := &t.policy, t.detour(c), time.Now()
-	why := "the leader does not reach a possible holder"
+	why := detourReason
 	if to == "" {
 		to, why = t.witnessRelief(c), RoleWitness
 	}

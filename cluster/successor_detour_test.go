@@ -25,3 +25,24 @@ func TestLeadershipReachesAHolderThatTheLeaderDoesNot(t *testing.T) {
 		restsAt(t, hidden)
 	})
 }
+
+// The hidden node has just started, and turns out not to be eligible.
+func TestDetourGivesADrainedNodeNoAddresses(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c, network := newTestCluster(t, 3), lan.New()
+		c.lan = network
+		leader, hidden, drained := c.formThree()
+		leader.Self.SetHolderStatus(HolderStatus{Holding: true})
+		must(t, leader.Drain(t.Context(), "test", drained.ID()))
+		hidden.Self.SetEligible(false, NoSettings)
+		third := drained.cfg.Self.Addr()
+		network.Partition(func(a, b netip.Addr) bool { return a != third && b != third })
+		restsAt(t, leader)
+		leader.Self.SetHolderStatus(HolderStatus{})
+		leader.Self.SetEligible(false, "check down")
+		restsAt(t, drained)
+		if drained.Transfers.TakesBack() {
+			t.Error("the drained node would take the addresses")
+		}
+	})
+}
