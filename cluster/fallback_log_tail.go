@@ -26,9 +26,10 @@ func (r *replica) pendingTail() *logTail {
 	return nil
 }
 
-// loadTail adds the tail to the view of a node in fallback.
+// loadTail adds the tail to the view of a node that has lost the other as its leader. It does not
+// wait for fallback: the tail may undrain this node, and some nodes serve without fallback.
 func (f *Fallback) loadTail(c *raftCore) {
-	if !c.elector.InFallback() || !f.replica.knowsSettings() {
+	if other := f.PeerEvidence(); !other.Pair || other.Leader || c.raft.State() == raft.Leader || !f.replica.knowsSettings() {
 		return
 	}
 	for _, id := range election.Voters(c.raft) {
@@ -43,17 +44,16 @@ func (f *Fallback) loadTail(c *raftCore) {
 	}
 }
 
-// readTail returns the commands after applied, up to the last entry from the leader of term. Later
-// entries are this node's own, and may yet be discarded.
+// readTail returns the commands after applied, up to the end of term. The leader of that term has
+// them all, since it needed this node's vote. Later entries are this node's own, and unacknowledged.
 func (c *raftCore) readTail(applied, term uint64) *logTail {
 	var t logTail
-	shared := false
 	for i := c.raft.LastIndex(); i > applied; i-- {
 		var l raft.Log
 		if c.logs.GetLog(i, &l) != nil {
 			break // the rest is in a snapshot
 		}
-		if shared = shared || l.Term == term; !shared || l.Type != raft.LogCommand {
+		if l.Term > term || l.Type != raft.LogCommand {
 			continue
 		}
 		if command, err := state.Decode(l.Data); err == nil && hasRequestID(command) {

@@ -63,6 +63,7 @@ var (
 		{oneServes, "lose-servers standby; rest; upgrade standby; PAUSE; transfer holder", ""},
 		{oneServes, "timing-lan NODE; PAUSE; transfer holder", ""},
 		{"trio witness", "drain n3; drain NODE; PAUSE; switch-off-drained, switch-off NODE; upgrade all", ""},
+		{"pair", "drain standby; rest; undrain-next holder; PAUSE; kill holder", ""},
 	}
 )
 

@@ -81,6 +81,7 @@ var steps = map[string]step{
 	"start-third": ofSite(startThird),
 	"old-file":    {false, func(m *machine) bool { return m.runs() && m.name != "n3" }, restartWithOldFile},
 
+	"undrain-next":       command(func(m *machine) { setDrainedOn(m, m.next(), "undrain", no) }),
 	"switch-off-drained": {planned: true, do: func(m *machine) { switchOffDrained(m.site) }},
 
 	"follow-advice":   ofSite(func(s *site) { s.sleep(trackBound); s.followAdvice() }),
@@ -184,8 +185,11 @@ func effect(reply string, ok bool) knowledge {
 	return no
 }
 
-func setDrained(m *machine, verb string, to knowledge) {
-	switch effect(m.do("cluster " + verb + " " + m.name)) {
+func setDrained(m *machine, verb string, to knowledge) { setDrainedOn(m, m, verb, to) }
+
+// setDrainedOn gives the command about m to the node on.
+func setDrainedOn(on, m *machine, verb string, to knowledge) {
+	switch effect(on.do("cluster " + verb + " " + m.name)) {
 	case yes:
 		m.drained = to
 	case maybe:
