@@ -387,7 +387,13 @@ func countSurvivors(m *machine) {
 	for _, n := range said.Unprotected {
 		total += n
 	}
-	s.demand(survives, total >= before, "%s counts %d of %d flows", m, total, before)
+	known := before
+	for _, c := range s.sessions {
+		if c.datagrams && s.isSplit() && m.udp[c.reply] == nil { // the other holder's
+			known--
+		}
+	}
+	s.demand(survives, total >= known, "%s counts %d of %d flows", m, total, known)
 	powerOff(m)
 	s.settle()
 	// It also counts flows whose clients have given up.
