@@ -57,7 +57,7 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 		},
 		{"redirect all", "frontend f; bind :81; http-request redirect location https://a.org/b", []string{"redirect to https://a.org/b 302\n", "!warning"}},
 		{"redirect to a directory", "redirect location /docs/ if { path /docs }", []string{"route *=/docs web-redirect\n", "redirect to /docs/ 302\n", "!warning"}},
-		{"deny after a cut", `http-request replace-path /x/(.*) /\1; http-request deny if { path_beg /admin/ }`, []string{"route */admin/* web-403\nroute */x/admin/* web-403\n"}},
+		{"deny after a cut", `http-request replace-path ^/x/(.*) /\1; http-request deny if { path_beg /admin/ }`, []string{"route */admin/* web-403\nroute */x/admin/* web-403\n"}},
 		{"redirect by a sample", "http-request redirect location http://a.org/%[path]", []string{"!\nredirect", "danger: http-request redirect"}},
 
 		{"timeout server", "timeout server 30s", []string{"response_timeout 30\n", "\nhttp\n"}},
@@ -95,5 +95,26 @@ func TestPrefixesThatAreCutOff(t *testing.T) {
 		{"without routes", `listen l; bind :81; server s 10.0.0.3:80; http-request replace-path /x/(.*) /\1`, []string{"route */x/* l-2 strip\nroute * l-2\n"}},
 	} {
 		c.run(t, "haproxy.cfg", "defaults; mode http; frontend f; bind :80; use_backend b if { path_beg /app/ }; backend b; server s 10.0.0.2:80; ", "")
+	}
+}
+
+// haproxy tests the rewritten path, also where pen cannot rewrite it.
+func TestRuleBehindAnInexactStrip(t *testing.T) {
+	const (
+		exact    = `http-request replace-path ^/app/(.*) /\1; `
+		midway   = `http-request replace-path ^/app(/)?(.*) /\2; `
+		anywhere = `http-request replace-path /app/(.*) /\1; `
+		deny     = "http-request deny if { path_beg /admin }; "
+	)
+	for _, c := range []translation{
+		{"within a segment", midway + deny, []string{"danger: http-request deny"}},
+		{"within the path", anywhere + deny, []string{"danger: http-request deny"}},
+		{"choice of a backend", midway + "use_backend b if { path /x }", []string{"danger: use_backend"}},
+		{"in a backend", midway + "default_backend c; backend c; server c 10.0.0.3:80; " + deny, []string{"danger: http-request deny"}},
+		{"exact", exact + deny, []string{"route */app/admin* web-403\n", "!danger"}},
+		{"before it", deny + midway, []string{"warning: http-request replace-path", "!danger"}},
+		{"no path", midway + "use_backend b if { hdr(host) -i b.test }", []string{"!danger"}},
+	} {
+		c.run(t, "haproxy.cfg", "defaults; mode http; backend b; server b 10.0.0.2:80; listen web; bind :80; server a 10.0.0.1:80; ", "")
 	}
 }

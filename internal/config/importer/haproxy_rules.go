@@ -193,10 +193,15 @@ func decide(rules []*rule, q request) (d decision) {
 	var accepted stage
 	var exception *rule // it might have accepted the request
 	diverted := false   // another backend might have got it
+	samePath := true    // haproxy has q.path, too
 	for ; len(rules) > 0; rules = rules[1:] {
 		r := rules[0]
 		if r.stage == accepted {
 			continue
+		}
+		if !samePath && r.strip == nil && r.looksAt(ofPath) {
+			r.report(danger, "an earlier rule rewrites paths that `strip` leaves as they are, and this rule now tests them as the client sent them: "+
+				"write that rule as `replace-path ^/PREFIX/(.*) /\\1`, and import again")
 		}
 		switch holds := r.holds(&q); {
 		case holds == no:
@@ -215,7 +220,8 @@ func decide(rules []*rule, q request) (d decision) {
 		case r.accepts:
 			accepted = r.stage
 		case r.strip != nil:
-			d.strip += r.cut(&q)
+			lost, exact := r.cut(&q)
+			d.strip, samePath = d.strip+lost, samePath && exact
 		case r.answer == toHTTPS && q.tls:
 			r.report(danger, "`redirect https` applies to clients without TLS, so the others are served now")
 		case r.answer != "":
@@ -250,7 +256,7 @@ func (r *rule) holds(q *request) truth {
 	case r.guards() && named:
 		r.report(danger, untestable+"all requests for the names and paths in it are refused now; once the servers check the rest, remove the rule and import again")
 		return yes
-	case r.answer == toHTTPS && !q.tls && slices.ContainsFunc(r.when.tests, func(t *test) bool { return t.sample == ofTLS }):
+	case r.answer == toHTTPS && !q.tls && r.looksAt(ofTLS):
 		r.report(danger, untestable+"clients without TLS are redirected whenever the rule might apply")
 		return yes
 	case r.arg(1) == "auth":
@@ -263,6 +269,10 @@ func (r *rule) holds(q *request) truth {
 		r.report(danger, untestable+"the rule is skipped unless it is certain to apply, so add a `route` for its names and paths")
 	}
 	return holds
+}
+
+func (r *rule) looksAt(s sample) bool {
+	return slices.ContainsFunc(r.when.tests, func(t *test) bool { return t.sample == s })
 }
 
 func (r *rule) countsClients() bool {

@@ -45,14 +45,16 @@ func (r *rule) readStrip(action string, args []string) bool {
 	return false
 }
 
-// cut applies the rule to a request, and returns what the path has lost.
-func (r *rule) cut(q *request) string {
+// cut applies the rule to a request, and returns what the path has lost. exact is false if haproxy
+// may change a path that pen leaves as it is.
+func (r *rule) cut(q *request) (lost string, exact bool) {
 	switch rest, found := strings.CutPrefix(q.path, r.strip.prefix); {
 	case found && (strings.HasPrefix(rest, "/") || rest == "" && r.strip.bare):
 		q.path = "/" + strings.TrimPrefix(rest, "/")
-		return r.strip.prefix
+		return r.strip.prefix, true
 	case found && r.strip.midway, r.strip.anywhere && (strings.Contains(rest, "*") || strings.Contains(rest, r.strip.prefix)):
 		r.report(missing, "`strip` removes whole segments from the start of a path, so /apps and /x/app/ stay as they are where /app/ does not")
+		return "", false
 	}
-	return ""
+	return "", true
 }
