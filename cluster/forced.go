@@ -140,23 +140,21 @@ func decodeForced(b []byte) ([]state.Command, error) {
 // commands returns the pending changes. The caller must not modify the slice.
 func (f *forcedChanges) commands() []state.Command { return f.list.Load().commands }
 
-// add appends a change, on disk first.
-func (f *forcedChanges) add(c state.Command) error {
+// add appends a change, on disk first. base is the view without the pending changes.
+func (f *forcedChanges) add(base *state.View, c state.Command) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if IsObservation(c) {
-		return f.save(withObservation(f.commands(), c))
+		return f.save(withObservation(base, f.commands(), c))
 	}
 	return f.save(append(slices.Clip(f.commands()), c))
 }
 
-// drop removes a change once it is committed or rejected. It may have been merged into a later one
-// meanwhile, see withObservation.
-func (f *forcedChanges) drop(c state.Command) error {
+// dropFirst removes the oldest change once it is committed or rejected.
+func (f *forcedChanges) dropFirst() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	id := c.Ops[0].(state.Request)
-	return f.save(slices.DeleteFunc(slices.Clone(f.commands()), func(o state.Command) bool { return o.Ops[0].(state.Request) == id }))
+	return f.save(f.commands()[1:])
 }
 
 // save is called with mu held.
@@ -184,13 +182,18 @@ func (l *forcedList) applyTo(base *state.View) *state.View {
 	if o := l.cached.Load(); o != nil && o.base == base {
 		return o.view
 	}
-	view := base
-	for _, c := range l.commands {
+	view := previewAll(base, l.commands)
+	l.cached.Store(&overlay{base, view})
+	return view
+}
+
+// previewAll returns the view after those of the commands that apply.
+func previewAll(view *state.View, commands []state.Command) *state.View {
+	for _, c := range commands {
 		if next, err := view.Preview(c); err == nil {
 			view = next
 		}
 	}
-	l.cached.Store(&overlay{base, view})
 	return view
 }
 
@@ -212,7 +215,7 @@ func (f *Fallback) force(c state.Command) error {
 	if _, err := f.replica.view().Preview(c); err != nil {
 		return err
 	}
-	if err := f.replica.forced.add(c); err != nil {
+	if err := f.replica.forced.add(f.replica.unforced(), c); err != nil {
 		return fmt.Errorf("force: %w", err)
 	}
 	if !IsObservation(c) {
@@ -264,7 +267,7 @@ func (f *Fallback) proposeFirstForced(ctx context.Context) bool {
 	if err != nil {
 		return false // a retry is safe: the state recognises the request id
 	}
-	if err := f.replica.forced.drop(c); err != nil {
+	if err := f.replica.forced.dropFirst(); err != nil {
 		f.log.Error("committed forced change not removed from disk", "err", err)
 		return false
 	}

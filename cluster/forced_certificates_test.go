@@ -28,15 +28,12 @@ func TestForcedCertificatesAreMergedByName(t *testing.T) {
 		if want, err = want.Preview(command); err != nil || !IsObservation(command) {
 			t.Fatalf("no observation: %v", err)
 		}
-		pending = withObservation(pending, withRequestID(command))
+		pending = withObservation(base, pending, withRequestID(command))
 	}
-	if len(pending) != 1 {
-		t.Fatalf("got %d forced changes, want 1", len(pending))
+	if len(pending) != 2 {
+		t.Fatalf("got %d forced changes, want the oldest and one more", len(pending))
 	}
-	got, err := base.Preview(pending[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := previewAll(base, pending)
 	if diff := cmp.Diff(want.Certificates(), got.Certificates()); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}

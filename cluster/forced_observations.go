@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"reflect"
 	"slices"
 
 	"pen/state"
@@ -8,8 +9,9 @@ import (
 
 // A node in fallback keeps following the names of servers, renewing certificates and rotating the key
 // of session tickets. These wait for the quorum among the forced changes. Fallback may last for weeks,
-// so they are merged: between two changes by an operator there is at most one command with addresses,
-// one with discovered servers, one with certificates, and one for each key that the state keeps.
+// so they are merged: after the oldest change, and after each one by an operator, there is at most one
+// command with addresses, one with discovered servers, one with certificates, and one for each key
+// that the state keeps.
 
 // IsObservation reports whether a command is one that a node in fallback forces by itself, because
 // it takes effect only through the state.
@@ -31,64 +33,74 @@ func consistsOf[T state.Op](c state.Command) bool {
 }
 
 // withObservation returns the pending changes, which it does not modify, followed by c. All have
-// request ids.
-func withObservation(pending []state.Command, c state.Command) []state.Command {
-	first := len(pending) // of the observations since an operator's last change
-	for first > 0 && IsObservation(pending[first-1]) {
+// request ids, and apply to base.
+//
+// Most observations are compare-and-swap, and a restart may find an earlier one in the log, and so in
+// base. A merged operation therefore expects what the view has, not what the first one expected.
+func withObservation(base *state.View, pending []state.Command, c state.Command) []state.Command {
+	// The oldest change stays as it is: it may have been proposed, and may yet be committed.
+	first := len(pending)
+	for first > 1 && IsObservation(pending[first-1]) {
 		first--
 	}
-	recent := slices.Clone(pending[first:])
+	kept, recent := pending[:first], slices.Concat(pending[first:], []state.Command{c})
+	base = previewAll(base, kept)
 	if consistsOf[state.RotateTickets](c) {
-		return slices.Concat(pending[:first], withoutExpiredKey(append(recent, c)))
+		return slices.Concat(kept, withoutExpiredKey(base, recent))
 	}
-	sameKind, merge := consistsOf[state.UpdateServerIP], mergeAddresses
-	if consistsOf[state.SetTarget](c) {
-		sameKind, merge = consistsOf[state.SetTarget], mergeTargets
+	sameKind := func(o state.Command) bool { return reflect.TypeOf(o.Ops[1]) == reflect.TypeOf(c.Ops[1]) }
+	i, last := slices.IndexFunc(recent, sameKind), len(recent)-1
+	if i == last {
+		return slices.Concat(kept, recent)
 	}
-	if consistsOf[state.PutCertificate](c) {
-		sameKind, merge = consistsOf[state.PutCertificate], mergeCertificates
-	}
-	if i := slices.IndexFunc(recent, sameKind); i >= 0 {
-		c.Ops = append(c.Ops[:1:1], merge(recent[i].Ops[1:], c.Ops[1:])...)
-		recent = slices.Delete(recent, i, i+1)
-	}
-	return slices.Concat(pending[:first], recent, []state.Command{c})
-}
-
-// mergeAddresses returns one update for each server, from its first address to its last.
-func mergeAddresses(earlier, later []state.Op) []state.Op {
-	all := slices.Clone(earlier)
-	for _, o := range later {
-		next := o.(state.UpdateServerIP)
-		i := slices.IndexFunc(all, func(o state.Op) bool {
-			u := o.(state.UpdateServerIP)
-			return u.Service == next.Service && u.Index == next.Index
-		})
-		if i < 0 {
-			all = append(all, next)
-			continue
+	others := slices.Concat(recent[:i], recent[i+1:last])
+	before, after := previewAll(base, others), previewAll(base, recent)
+	ops := slices.Concat(recent[i].Ops[1:], c.Ops[1:])
+	c.Ops = c.Ops[:1:1]
+	for j, o := range ops {
+		if !slices.ContainsFunc(ops[j+1:], func(later state.Op) bool { return subjectOf(later) == subjectOf(o) }) {
+			c.Ops = append(c.Ops, rebase(o, before, after))
 		}
-		next.Was = all[i].(state.UpdateServerIP).Was
-		all[i] = next
 	}
-	return all
+	return slices.Concat(kept, others, []state.Command{c})
 }
 
-// mergeTargets returns the last change of each slot.
-func mergeTargets(earlier, later []state.Op) []state.Op {
-	superseded := func(o state.Op) bool {
-		t := o.(state.SetTarget)
-		return slices.ContainsFunc(later, func(o state.Op) bool {
-			next := o.(state.SetTarget)
-			return next.Slot == t.Slot && next.Service == t.Service
-		})
+// A subject is the server or certificate that an observation is about.
+type subject struct {
+	name string
+	slot int
+}
+
+func subjectOf(o state.Op) subject {
+	switch o := o.(type) {
+	case state.UpdateServerIP:
+		return subject{o.Service, o.Index}
+	case state.SetTarget:
+		return subject{o.Service, o.Slot}
+	case state.PutCertificate:
+		return subject{name: o.Name}
 	}
-	return append(slices.DeleteFunc(slices.Clone(earlier), superseded), later...)
+	return subject{}
+}
+
+// rebase returns the operation that changes the subject of o from its value in one view to that in
+// the other.
+func rebase(o state.Op, before, after *state.View) state.Op {
+	switch o := o.(type) {
+	case state.PutCertificate:
+		return state.PutCertificate{Was: before.Certificate(o.Name).Version, Certificate: after.Certificate(o.Name)}
+	case state.UpdateServerIP:
+		if s := before.Service(o.Service); s != nil && s.Server(o.Index) != nil {
+			o.Was.IP = s.Server(o.Index).IP
+		}
+		return o
+	}
+	return o
 }
 
 // withoutExpiredKey removes the oldest rotation if the later ones push its key out of the state.
-// The next one then follows the key that it followed.
-func withoutExpiredKey(all []state.Command) []state.Command {
+// The next one then follows the newest key of base.
+func withoutExpiredKey(base *state.View, all []state.Command) []state.Command {
 	var at []int
 	for i, c := range all {
 		if consistsOf[state.RotateTickets](c) {
@@ -98,9 +110,11 @@ func withoutExpiredKey(all []state.Command) []state.Command {
 	if len(at) <= state.MaxTickets {
 		return all
 	}
-	oldest, next := all[at[0]], &all[at[1]]
-	rotation := next.Ops[1].(state.RotateTickets)
-	rotation.Was = oldest.Ops[1].(state.RotateTickets).Was
+	next := &all[at[1]]
+	rotation := state.RotateTickets{Key: next.Ops[1].(state.RotateTickets).Key}
+	if keys := base.Tickets(); len(keys) > 0 {
+		rotation.Was = keys[0].Since
+	}
 	next.Ops = []state.Op{next.Ops[0], rotation}
 	return slices.Delete(all, at[0], at[0]+1)
 }

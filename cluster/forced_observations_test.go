@@ -28,7 +28,7 @@ func TestObservationsOfAMonthAreMerged(t *testing.T) {
 		if want, err = want.Preview(c); err != nil {
 			t.Fatal(err)
 		}
-		pending = withObservation(pending, withRequestID(c))
+		pending = withObservation(base, pending, withRequestID(c))
 	}
 	for hour := 1; hour <= 30*24; hour++ {
 		was := want.Service("").Servers[0].Address
@@ -41,8 +41,8 @@ func TestObservationsOfAMonthAreMerged(t *testing.T) {
 			observe(hour, rotation)
 		}
 	}
-	if len(pending) != state.MaxTickets+1 {
-		t.Errorf("%d changes wait, want %d", len(pending), state.MaxTickets+1)
+	if len(pending) != state.MaxTickets+2 {
+		t.Errorf("%d changes wait, want %d", len(pending), state.MaxTickets+2)
 	}
 	f := &forcedChanges{}
 	f.list.Store(&forcedList{commands: pending})
@@ -52,5 +52,51 @@ func TestObservationsOfAMonthAreMerged(t *testing.T) {
 	}
 	if diff := cmp.Diff(want.Tickets(), got.Tickets()); diff != "" {
 		t.Errorf("ticket keys (-want +got):\n%s", diff)
+	}
+}
+
+// A survivor that still leads writes its proposals to the log. They take effect at a restart, or when
+// the quorum returns, and the merged observations must follow them.
+func TestMergedObservationsFollowThoseInTheLog(t *testing.T) {
+	round := func(v *state.View) (all []state.Command) {
+		address, version := v.Service("").Servers[0].Address, v.Certificate("a.test").Version
+		for _, o := range []state.Op{
+			state.UpdateServerIP{Was: address, To: address.IP.Next()},
+			state.PutCertificate{Was: version, Certificate: state.Certificate{Name: "a.test", Version: version + 1}},
+			state.RotateTickets{Was: v.Tickets()[0].Since, Key: [32]byte{byte(version)}},
+		} {
+			all = append(all, withRequestID(state.Command{Time: v.Time + 1000, Ops: []state.Op{o}}))
+		}
+		return all
+	}
+	committed, err := state.New().View().Preview(state.Command{Time: 1, Ops: []state.Op{
+		state.SetLevel{Level: state.NewestLevel},
+		state.SetServer{Fields: state.FieldAddress, Server: state.Server{Address: state.Address{Host: "app.test", IP: netip.MustParseAddr("10.0.0.1")}}},
+		state.RotateTickets{},
+	}})
+	must(t, err)
+	first := round(committed)
+	replayed := previewAll(committed, first)
+	for name, c := range map[string]struct {
+		pending     []state.Command
+		base, final *state.View // while merging, and afterwards
+	}{
+		"restart":        {append([]state.Command{{Ops: []state.Op{state.SetSeed{Seed: []byte("seed")}}}}, first...), replayed, replayed},
+		"quorum returns": {first, committed, previewAll(committed, first[:1])},
+	} {
+		want := replayed
+		for range 2 * state.MaxTickets {
+			next := round(want)
+			for _, command := range next {
+				c.pending = withObservation(c.base, c.pending, command)
+			}
+			want = previewAll(want, next)
+		}
+		observed := func(v *state.View) []any {
+			return []any{v.Service("").Servers[0].IP.String(), v.Certificates(), v.Tickets()}
+		}
+		if diff := cmp.Diff(observed(want), observed(previewAll(c.final, c.pending))); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
 	}
 }

@@ -45,9 +45,12 @@ func (n *Node) Snapshot() *state.Snapshot {
 // and LoadUncommitted count, too.
 func (n *Node) Watch() <-chan struct{} { return n.replica.fsm.machine.Watch() }
 
-// view returns the committed state, or that of LoadUncommitted until this node has caught up, with
-// the log's tail and the forced changes applied.
-func (r *replica) view() *state.View {
+// view returns the state by which this node acts.
+func (r *replica) view() *state.View { return r.forced.applyTo(r.unforced()) }
+
+// unforced returns the committed state with the log's tail, or that of LoadUncommitted until this
+// node has caught up.
+func (r *replica) unforced() *state.View {
 	v := r.uncommitted.Load()
 	if v == nil || r.knowsSettings() {
 		tail := r.pendingTail() // first, or a command that is being applied could be in neither
@@ -55,7 +58,7 @@ func (r *replica) view() *state.View {
 			v = tail.applyTo(v)
 		}
 	}
-	return r.forced.applyTo(v)
+	return v
 }
 
 // isProvisional reports whether the view differs from the committed state.
