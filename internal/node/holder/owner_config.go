@@ -46,8 +46,8 @@ type Config struct {
 	UseDiskState func()
 	// OnRole is called for each change of the role, in order. It must not block or call the Owner.
 	OnRole func(before, now Role)
-	// OnMembers is called with the members' status at least twice a second, on a node that has
-	// addresses. It must not block.
+	// OnMembers is called with the members' status at least twice a second, while this node has the
+	// right to its addresses. The state Holding outlasts that right. It must not block.
 	OnMembers func([]cluster.MemberStatus)
 	Log       *slog.Logger
 }

@@ -142,7 +142,9 @@ func (o *Owner) report(ctx context.Context) {
 			if memberBack(heard, members) {
 				o.announcer.Announce()
 			}
-			o.cfg.OnMembers(members)
+			if o.node.Lease().Valid || o.Role().Fallback {
+				o.cfg.OnMembers(members)
+			}
 			guardConns = o.updateGuardConns(guardConns)
 		}
 		r := o.reportReadiness()

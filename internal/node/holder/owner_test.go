@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -376,5 +377,26 @@ func TestOwnerThatLacksAnAddressOfTheHolder(t *testing.T) {
 		})
 		settle()
 		wantUnheld(both[0].Prefix.Addr())
+	})
+}
+
+// OnMembers repeats `notify holder`, which a node that has lost a split must not do.
+func TestOwnerReportsMembersOnlyWithTheLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		var calls atomic.Int32
+		_, o, end := runOwner(t, w, kernel{w}, func(c *Config) { c.OnMembers = func([]cluster.MemberStatus) { calls.Add(1) } })
+		defer end()
+		w.set(stands(3))
+		settle()
+		if calls.Swap(0) == 0 {
+			t.Error("no call with the lease")
+		}
+		w.set(cluster.Lease{})
+		o.Recheck()
+		synctest.Wait()
+		if n := calls.Load(); n > 0 || !o.Role().Holds() {
+			t.Errorf("%d calls as %q, want none as holder", n, o.Role())
+		}
 	})
 }
