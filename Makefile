@@ -65,8 +65,9 @@ audit: ## known vulnerabilities and licences of what the programs are made of; n
 lint: vet ## style and the import rules of .golangci.yml
 	go run $(GOLANGCI) run ./...
 
-vet: ## for every system that pen runs on
-	set -e; for os in linux darwin freebsd windows; do GOOS=$$os go vet ./...; done
+vet: ## for every system that pen runs on; what no test will reuse is compiled without optimization, to save time
+	GOOS=linux go vet ./...
+	set -e; for os in darwin freebsd windows; do GOOS=$$os go vet -gcflags='all=-N -l -dwarf=false' ./...; done
 
 peers: ## the programs that tests and benchmarks run beside ours (Debian; root)
 	.ci/peers
