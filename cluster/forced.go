@@ -150,11 +150,13 @@ func (f *forcedChanges) add(base *state.View, c state.Command) error {
 	return f.save(append(slices.Clip(f.commands()), c))
 }
 
-// dropFirst removes the oldest change once it is committed or rejected.
-func (f *forcedChanges) dropFirst() error {
+// drop removes a change once it is committed or rejected. It may have been merged into a later one
+// meanwhile, see withObservation.
+func (f *forcedChanges) drop(c state.Command) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.save(f.commands()[1:])
+	id := c.Ops[0].(state.Request)
+	return f.save(slices.DeleteFunc(slices.Clone(f.commands()), func(o state.Command) bool { return o.Ops[0].(state.Request) == id }))
 }
 
 // save is called with mu held.
@@ -267,7 +269,7 @@ func (f *Fallback) proposeFirstForced(ctx context.Context) bool {
 	if err != nil {
 		return false // a retry is safe: the state recognises the request id
 	}
-	if err := f.replica.forced.dropFirst(); err != nil {
+	if err := f.replica.forced.drop(c); err != nil {
 		f.log.Error("committed forced change not removed from disk", "err", err)
 		return false
 	}

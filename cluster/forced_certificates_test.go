@@ -30,8 +30,8 @@ func TestForcedCertificatesAreMergedByName(t *testing.T) {
 		}
 		pending = withObservation(base, pending, withRequestID(command))
 	}
-	if len(pending) != 2 {
-		t.Fatalf("got %d forced changes, want the oldest and one more", len(pending))
+	if len(pending) != 1 {
+		t.Fatalf("got %d forced changes, want 1", len(pending))
 	}
 	got := previewAll(base, pending)
 	if diff := cmp.Diff(want.Certificates(), got.Certificates()); diff != "" {

@@ -9,9 +9,8 @@ import (
 
 // A node in fallback keeps following the names of servers, renewing certificates and rotating the key
 // of session tickets. These wait for the quorum among the forced changes. Fallback may last for weeks,
-// so they are merged: after the oldest change, and after each one by an operator, there is at most one
-// command with addresses, one with discovered servers, one with certificates, and one for each key
-// that the state keeps.
+// so they are merged: between two changes by an operator there is at most one command with addresses,
+// one with discovered servers, one with certificates, and one for each key that the state keeps.
 
 // IsObservation reports whether a command is one that a node in fallback forces by itself, because
 // it takes effect only through the state.
@@ -38,9 +37,8 @@ func consistsOf[T state.Op](c state.Command) bool {
 // Most observations are compare-and-swap, and a restart may find an earlier one in the log, and so in
 // base. A merged operation therefore expects what the view has, not what the first one expected.
 func withObservation(base *state.View, pending []state.Command, c state.Command) []state.Command {
-	// The oldest change stays as it is: it may have been proposed, and may yet be committed.
-	first := len(pending)
-	for first > 1 && IsObservation(pending[first-1]) {
+	first := len(pending) // of the observations since an operator's last change
+	for first > 0 && IsObservation(pending[first-1]) {
 		first--
 	}
 	kept, recent := pending[:first], slices.Concat(pending[first:], []state.Command{c})
@@ -92,6 +90,9 @@ func rebase(o state.Op, before, after *state.View) state.Op {
 	case state.UpdateServerIP:
 		if s := before.Service(o.Service); s != nil && s.Server(o.Index) != nil {
 			o.Was.IP = s.Server(o.Index).IP
+			if ip := after.Service(o.Service).Server(o.Index).IP; ip.IsValid() && !ip.IsUnspecified() {
+				o.To = ip
+			}
 		}
 		return o
 	}

@@ -41,8 +41,8 @@ func TestObservationsOfAMonthAreMerged(t *testing.T) {
 			observe(hour, rotation)
 		}
 	}
-	if len(pending) != state.MaxTickets+2 {
-		t.Errorf("%d changes wait, want %d", len(pending), state.MaxTickets+2)
+	if len(pending) != state.MaxTickets+1 {
+		t.Errorf("%d changes wait, want %d", len(pending), state.MaxTickets+1)
 	}
 	f := &forcedChanges{}
 	f.list.Store(&forcedList{commands: pending})
@@ -55,8 +55,8 @@ func TestObservationsOfAMonthAreMerged(t *testing.T) {
 	}
 }
 
-// A survivor that still leads writes its proposals to the log. They take effect at a restart, or when
-// the quorum returns, and the merged observations must follow them.
+// A survivor that still leads writes its proposals to the log. They take effect at a restart, and the
+// merged observations must follow them.
 func TestMergedObservationsFollowThoseInTheLog(t *testing.T) {
 	round := func(v *state.View) (all []state.Command) {
 		address, version := v.Service("").Servers[0].Address, v.Certificate("a.test").Version
@@ -75,28 +75,41 @@ func TestMergedObservationsFollowThoseInTheLog(t *testing.T) {
 		state.RotateTickets{},
 	}})
 	must(t, err)
-	first := round(committed)
-	replayed := previewAll(committed, first)
-	for name, c := range map[string]struct {
-		pending     []state.Command
-		base, final *state.View // while merging, and afterwards
-	}{
-		"restart":        {append([]state.Command{{Ops: []state.Op{state.SetSeed{Seed: []byte("seed")}}}}, first...), replayed, replayed},
-		"quorum returns": {first, committed, previewAll(committed, first[:1])},
-	} {
-		want := replayed
-		for range 2 * state.MaxTickets {
-			next := round(want)
-			for _, command := range next {
-				c.pending = withObservation(c.base, c.pending, command)
-			}
-			want = previewAll(want, next)
+	pending := round(committed)
+	replayed := previewAll(committed, pending)
+	want := replayed
+	for range 2 * state.MaxTickets {
+		next := round(want)
+		for _, c := range next {
+			pending = withObservation(replayed, pending, c)
 		}
-		observed := func(v *state.View) []any {
-			return []any{v.Service("").Servers[0].IP.String(), v.Certificates(), v.Tickets()}
-		}
-		if diff := cmp.Diff(observed(want), observed(previewAll(c.final, c.pending))); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", name, diff)
+		want = previewAll(want, next)
+	}
+	observed := func(v *state.View) []any {
+		return []any{v.Service("").Servers[0].IP.String(), v.Certificates(), v.Tickets()}
+	}
+	if diff := cmp.Diff(observed(want), observed(previewAll(replayed, pending))); diff != "" {
+		t.Errorf("-want +got:\n%s", diff)
+	}
+}
+
+func TestMergingRevivesNoStaleAddress(t *testing.T) {
+	first := state.Address{Host: "app.test", IP: netip.MustParseAddr("10.0.0.1")}
+	stale, current := first.IP.Next(), first.IP.Next().Next()
+	base, err := state.New().View().Preview(state.Command{Ops: []state.Op{
+		state.SetLevel{Level: state.NewestLevel},
+		state.SetServer{Fields: state.FieldAddress, Server: state.Server{Address: state.Address{Host: first.Host, IP: current}}},
+		state.SetServer{Index: 1, Fields: state.FieldAddress, Server: state.Server{Address: first}},
+	}})
+	must(t, err)
+	var pending []state.Command
+	for slot, to := range []netip.Addr{stale, current} {
+		update := state.UpdateServerIP{Index: slot, Was: first, To: to}
+		pending = withObservation(base, pending, withRequestID(state.Command{Ops: []state.Op{update}}))
+	}
+	for slot, s := range previewAll(base, pending).Service("").Servers[:2] {
+		if s.IP != current {
+			t.Errorf("server %d is at %v, want %v", slot, s.IP, current)
 		}
 	}
 }

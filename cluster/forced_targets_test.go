@@ -15,11 +15,11 @@ func TestDiscoveredServersOfALongFallbackAreMerged(t *testing.T) {
 		target := state.SetTarget{Target: state.Target{Slot: i % 2, Address: state.Address{IP: ip}}}
 		pending = withObservation(state.New().View(), pending, withRequestID(state.Command{Ops: []state.Op{target}}))
 	}
-	if len(pending) != 2 || len(pending[1].Ops) != 3 || !IsObservation(pending[1]) {
-		t.Fatalf("got %v, want the oldest command, and one with a request id and two targets", pending)
+	if len(pending) != 1 || len(pending[0].Ops) != 3 || !IsObservation(pending[0]) {
+		t.Fatalf("got %v, want one command with a request id and two targets", pending)
 	}
 	for slot, want := range []netip.Addr{ip.Prev(), ip} {
-		if got := pending[1].Ops[1+slot].(state.SetTarget); got.Slot != slot || got.IP != want {
+		if got := pending[0].Ops[1+slot].(state.SetTarget); got.Slot != slot || got.IP != want {
 			t.Errorf("got %v, want server %d at %v", got, slot, want)
 		}
 	}
