@@ -114,7 +114,7 @@ func (f *frontend) decideForAll(rules []*rule, q request) decision {
 		case d.outcome == main.outcome:
 		case !d.isRefusal():
 			for _, r := range withBackends(rules) {
-				if !r.refuses && r.applied && r.looksAt(ofSource) {
+				if !r.refuses && r.applied && r.testsAny(ofSource) {
 					r.report(danger, "a route cannot depend on the client's address, so clients that went elsewhere now take the common route or are refused: give them a name or a port of their own")
 				}
 			}

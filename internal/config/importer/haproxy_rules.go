@@ -151,7 +151,8 @@ func (p *proxy) readRule(s *statement) *rule {
 func (p *proxy) setVariable(variable, fetch string) {
 	changes := 0
 	for _, s := range p.ruleLines {
-		if strings.HasSuffix(s.arg(1), variable) || strings.HasSuffix(s.arg(2), variable) && s.arg(0) == "tcp-request" || fetch == "path" && strings.Contains(s.arg(1), "-path") {
+		rewrites := strings.Contains(s.arg(1), "-path") || stages[s.arg(0)] == atRewrite
+		if strings.HasSuffix(s.arg(1), variable) || strings.HasSuffix(s.arg(2), variable) && s.arg(0) == "tcp-request" || samples[fetch] == ofPath && rewrites {
 			changes++
 		}
 	}
@@ -199,9 +200,9 @@ func decide(rules []*rule, q request) (d decision) {
 		if r.stage == accepted {
 			continue
 		}
-		if !samePath && r.strip == nil && r.looksAt(ofPath) {
+		if !samePath && r.strip == nil && r.testsAny(ofPath) {
 			r.report(danger, "an earlier rule rewrites paths that `strip` leaves as they are, and this rule now tests them as the client sent them: "+
-				"write that rule as `replace-path ^/PREFIX/(.*) /\\1`, and import again")
+				"add a `route` for each such path that matters")
 		}
 		switch holds := r.holds(&q); {
 		case holds == no:
@@ -256,7 +257,7 @@ func (r *rule) holds(q *request) truth {
 	case r.guards() && named:
 		r.report(danger, untestable+"all requests for the names and paths in it are refused now; once the servers check the rest, remove the rule and import again")
 		return yes
-	case r.answer == toHTTPS && !q.tls && r.looksAt(ofTLS):
+	case r.answer == toHTTPS && !q.tls && r.testsAny(ofTLS):
 		r.report(danger, untestable+"clients without TLS are redirected whenever the rule might apply")
 		return yes
 	case r.arg(1) == "auth":
@@ -269,10 +270,6 @@ func (r *rule) holds(q *request) truth {
 		r.report(danger, untestable+"the rule is skipped unless it is certain to apply, so add a `route` for its names and paths")
 	}
 	return holds
-}
-
-func (r *rule) looksAt(s sample) bool {
-	return slices.ContainsFunc(r.when.tests, func(t *test) bool { return t.sample == s })
 }
 
 func (r *rule) countsClients() bool {

@@ -11,6 +11,7 @@ type strip struct {
 	bare     bool // it also applies to the prefix alone
 	midway   bool // and where the segment goes on behind the prefix
 	anywhere bool // and where the prefix is not at the start
+	loose    bool // and to other text: any character for a dot, another case, or the query
 }
 
 // stripForms are the usual ways to write one. The groups are the prefix and what follows it.
@@ -38,6 +39,7 @@ func (r *rule) readStrip(action string, args []string) bool {
 			return false
 		default:
 			r.strip = &strip{prefix: m[1], bare: m[2] != "/", midway: m[2] != "/" && m[2] != "(/|$)", anywhere: strings.HasPrefix(args[0], "/")}
+			r.strip.loose = strings.Contains(m[1], ".") || action == "reqirep" || action == "replace-pathq" && r.strip.anywhere
 			return true
 		}
 	}
@@ -56,5 +58,5 @@ func (r *rule) cut(q *request) (lost string, exact bool) {
 		r.report(missing, "`strip` removes whole segments from the start of a path, so /apps and /x/app/ stay as they are where /app/ does not")
 		return "", false
 	}
-	return "", true
+	return "", !r.strip.loose
 }
