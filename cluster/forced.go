@@ -230,6 +230,11 @@ func (f *Fallback) force(c state.Command) error {
 // Forced is how many changes were forced here and are not committed yet.
 func (f *Fallback) Forced() int { return len(f.replica.forced.commands()) }
 
+// ForcedByOperator is Forced without the observations.
+func (f *Fallback) ForcedByOperator() int {
+	return len(slices.DeleteFunc(slices.Clone(f.replica.forced.commands()), IsObservation))
+}
+
 // viewChanged tells the watchers that the view has changed, although the replicated state has not.
 func (f *Fallback) viewChanged() {
 	f.replica.fsm.machine.WakeWatchers()

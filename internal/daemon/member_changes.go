@@ -32,7 +32,8 @@ func (m *member) changeable(forced bool) error {
 	case role.Fallback:
 		return errFallback
 	}
-	if n := m.node.Fallback.Forced(); n > 0 && m.node.Status().Quorum {
+	// Observations do not count: they wait for as long as this node is cut off from the leader.
+	if n := m.node.Fallback.ForcedByOperator(); n > 0 && m.node.Status().Quorum {
 		return fmt.Errorf("nothing was changed: %d forced changes come first; try again in a moment", n)
 	}
 	return nil
