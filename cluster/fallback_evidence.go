@@ -9,6 +9,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
+	"pen/internal/base/wait"
 	"pen/state"
 )
 
@@ -28,7 +29,8 @@ type Fallback struct {
 	store      *storage.Store
 	replica    *replica
 	propose    func(context.Context, state.Command) (state.Result, error)
-	startedAt  time.Time // of this process
+	startedAt  time.Time      // of this process
+	statusSet  wait.Broadcast // see SetStatus
 	log        *slog.Logger
 }
 
@@ -83,6 +85,7 @@ func (f *Fallback) SetStatus(now FallbackStatus) {
 		s.fallback = now
 	})
 	if c != nil && was.fallback != now {
+		f.statusSet.Send()
 		c.peers.pushReport()
 	}
 }

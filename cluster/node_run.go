@@ -34,6 +34,8 @@ func (n *Node) Run(stop context.Context) error {
 			}
 		})
 	}
+	marked := n.Fallback.loadMarker() // before the first report
+	all.Go(func() { n.Fallback.keepMarker(ctx, marked) })
 	fail(n.mux.Run)
 	fail(n.gossip.Run)
 	all.Go(func() { n.bootstrap.serve(ctx) })

@@ -64,6 +64,7 @@ var (
 		{oneServes, "timing-lan NODE; PAUSE; transfer holder", ""},
 		{"trio witness", "drain n3; drain NODE; PAUSE; switch-off-drained, switch-off NODE; upgrade all", ""},
 		{"pair", "drain standby; rest; undrain-next holder; PAUSE; kill holder", ""},
+		{"pair", "cut-from-next standby; rest; restart NODE; PAUSE; heal-cuts", ""},
 	}
 )
 
