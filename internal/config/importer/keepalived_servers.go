@@ -213,7 +213,7 @@ func (k *keepalived) realServer(s *service, b *block) {
 			k.markTranslated(w.at)
 		case "notify_up", "notify_down":
 			if command, _ := k.hookCommand(w); command != "" {
-				k.notes.add(missing, w.at, w.arg(0), "the program runs as pen's user, without capabilities or sudo, and the unit hides /root and /home")
+				k.notes.add(missing, w.at, w.arg(0), "the program runs only on the node that serves, for at most 30 s, as pen's user, without capabilities or sudo, and the unit hides /root and /home")
 				server.hooks = append(server.hooks, hook{w.at, strings.TrimPrefix(w.arg(0), "notify_"), command})
 			}
 		default:

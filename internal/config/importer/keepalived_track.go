@@ -103,6 +103,14 @@ func (k *keepalived) weights(weighted []tracked, strict bool) {
 		level, text = danger, "if none passes, no node has them, unless you add `track_all_down serve`"
 	} else if len(weighted) > 0 {
 		k.to.tracks = append(k.to.tracks, line{weighted[0].at, []string{"track_all_down", "serve"}})
+		for _, l := range k.to.tracks {
+			if l.words[1] == "link" {
+				k.notes.add(missing, l.at, l.words[2], "`track_all_down serve` applies to this link too: a node may keep the addresses while it is down on all nodes")
+			}
+		}
+	}
+	if len(k.to.hooks) > 0 {
+		text += "; the notify programs see that node as FAULT, not as BACKUP"
 	}
 	for _, t := range weighted {
 		k.notes.add(level, t.at, "weight of "+t.arg(0), "pen has no weights: a node that fails this check always yields the addresses to one that passes; "+text)
