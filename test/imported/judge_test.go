@@ -60,6 +60,8 @@ var harmlessDifferences = map[string]func(difference) bool{
 		return d.respelled != nil && d.aspect != host && (d.got[d.aspect] == d.respelled[d.aspect] || d.got.refuses() && d.respelled.refuses())
 	},
 	"query at `monitor-uri`": func(difference) bool { return false }, // no client sends one
+	"slow request heads":     func(difference) bool { return false }, // there are none
+	"health checks":          func(difference) bool { return false }, // not compared
 	"6to4 clients":           func(difference) bool { return false }, // there are none
 	"failed connects":        func(difference) bool { return false }, // clients come only after the checks have settled
 }

@@ -149,6 +149,7 @@ func (h *haproxy) clientLog(to *setup) {
 			continue
 		}
 		written = true
+		h.notes.add(needless, s.at, "log", "the facility and the level are left out: `access_log` records all clients, on this machine")
 		target := s.arg(1)
 		if target == "stdout" || target == "stderr" || strings.HasPrefix(target, "fd@") {
 			to.head = append(to.head, line{s.at, []string{"foreground"}}, line{s.at, []string{"access_log", "stderr"}})

@@ -116,6 +116,9 @@ func (h *haproxy) idle(s *service, p, back *proxy) {
 	if other != nil && server == longest {
 		from = other
 	}
+	if p.http() && tunnel > longest && longest > 0 {
+		h.notes.add(needless, both.at, "timeout tunnel", "a service has one idle_timeout, so this now applies to ordinary HTTP connections too")
+	}
 	if both != nil && (tunnel > longest || !p.http()) {
 		longest, from = tunnel, both
 	}
