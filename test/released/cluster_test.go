@@ -72,7 +72,10 @@ func clusterOutput(t *testing.T, bin string) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ask("cluster", "transfer")
+	until("the transfer is refused", func() bool { // as it may be just after the founding
+		_, err := c.Ask(t.Context(), l.Nodes[0], "cluster", "transfer")
+		return err == nil
+	})
 	until("the address stays", func() bool { n, err := l.Holder(t.Context()); return err == nil && n != holder })
 	got := map[string]string{}
 	until("no notify", func() bool {
