@@ -55,6 +55,10 @@ func (h *haproxy) choice(s *service, back *proxy, servers []backendServer, cooki
 		inOrder(all)
 	} else if !back.has("option allbackups") && len(backups) > 1 {
 		inOrder(backups)
+		if (balance == "static-rr" || balance == "source") && differ(all) {
+			h.notes.add(danger, at, "balance "+balance, "with unequal weights haproxy can use the later backup servers too, and pen uses only the first that is up: "+
+				"remove their `prio` to use all")
+		}
 	}
 }
 

@@ -15,6 +15,7 @@ func TestMethodsAndBackups(t *testing.T) {
 		{"weights", "server b 10.0.0.2:80 weight 9", []string{"weighted_roundrobin\n", "weight 1 name a\n", "weight 9 name b\n", "!warning"}},
 		{"defaults for later servers", "default-server backup; server b 10.0.0.2:80", []string{"name a\n", "name b backup\n", "!warning"}},
 		{"one backup at a time", b + c, []string{"prio 1 name b backup\n", "prio 2 name c backup\n", "!warning"}},
+		{"weighted backups", "balance static-rr; server d 10.0.0.4:80 backup weight 3; " + c, []string{"danger: balance static-rr"}},
 		{"all backups", b + c + "option allbackups", []string{"name c backup\n", "!prio", "!warning"}},
 		{"clients stay", b + table + "stick on src", []string{"weighted_roundrobin sticky\n", "name b backup sticky\n", "!warning"}},
 		{"all clients stay", b + table + "stick on dst", []string{"danger: stick on dst", "fail back"}},
