@@ -26,7 +26,7 @@ func TestWhatMovesTheAddressIsKeptOrReported(t *testing.T) {
 		{"fall", script("/bin/s", "interval 2", "fall 5"), []string{"\ntrack_fall 17\n", "hangs now takes 34 s"}},
 		{"weight and notify", "notify_backup /bin/b; " + script("/bin/s", "weight -20"), []string{"as FAULT, not as BACKUP"}},
 		{"weight and link", "track_interface {; eth2 weight -5; }; " + script("/bin/s", "weight -20"), []string{"warning: eth2: `track_all_down serve`"}},
-		{"three nodes", "unicast_src_ip 10.0.0.1; unicast_peer {; 10.0.0.2; 10.0.0.3; }", []string{"warning: peers: pen holds the addresses only while a majority"}},
+		{"three nodes", "unicast_src_ip 10.0.0.1; unicast_peer {; 10.0.0.2; 10.0.0.3; }", []string{"note: peers: pen holds the addresses only while a majority"}},
 		{"two nodes", "unicast_src_ip 10.0.0.1; unicast_peer {; 10.0.0.2; }", []string{"!majority"}},
 		{"nginx", script(`"pidof nginx"`), []string{"\ntrack exec /usr/bin/env pidof nginx\n", "\ntrack_run_as root\n", "run-as.conf"}},
 		{"haproxy stays", script(`"/usr/bin/killall -0 haproxy"`), []string{"\ntrack exec /usr/bin/killall -0 haproxy\n"}},

@@ -136,7 +136,7 @@ const defaultPriority = 100
 // only for the MASTER of a pair.
 func (w *writer) peers(s *setup, peers []config.Peer, own int) {
 	if holders := slices.DeleteFunc(slices.Clone(peers), func(p config.Peer) bool { return p.Witness }); len(holders) > 2 {
-		w.notes.add(missing, s.at, "peers", fmt.Sprintf("pen holds the addresses only while a majority of the voters is up, "+
+		w.notes.add(needless, s.at, "peers", fmt.Sprintf("pen holds the addresses only while a majority of the voters is up, "+
 			"and keepalived did so down to the last of the %d nodes: take them out one at a time", len(holders)))
 	}
 	given := slices.ContainsFunc(peers, func(p config.Peer) bool { return p.Priority != 0 })
