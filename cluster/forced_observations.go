@@ -82,7 +82,7 @@ func subjectOf(o state.Op) subject {
 }
 
 // rebase returns the operation that changes the subject of o from its value in one view to that in
-// the other.
+// the other. A SetTarget expects no value, and stays as it is.
 func rebase(o state.Op, before, after *state.View) state.Op {
 	switch o := o.(type) {
 	case state.PutCertificate:
