@@ -7,6 +7,9 @@ FUZZTIME ?= 10s
 SIMULATION = go test -vet=off -tags portable ./test/simulation
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
+# With -trimpath everywhere, the programs, the tests and every clone share their compiled packages.
+override GOFLAGS := $(filter-out -trimpath,$(or $(GOFLAGS),$(shell go env GOFLAGS 2>/dev/null))) -trimpath
+export GOFLAGS
 
 .PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench chaos chaos-topologies simulate soak imports clean
 

@@ -34,7 +34,7 @@ func TestDebianKernel(t *testing.T) {
 
 	// This binary may have been linked with the race detector's C library.
 	dir := t.TempDir()
-	build := exec.Command("go", "test", "-c", "-vet=off", "-race=false", "-ldflags=-s -w", "-o", filepath.Join(dir, "test"), ".")
+	build := exec.Command("go", "test", "-c", "-trimpath", "-vet=off", "-race=false", "-ldflags=-s -w", "-o", filepath.Join(dir, "test"), ".")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -30,7 +30,7 @@ func build(ctx context.Context) (bin string, err error) {
 	if err != nil {
 		return bin, err
 	}
-	cmd := exec.CommandContext(ctx, "go", "build", overlay, "-buildvcs=auto", "-o", bin, "pen/cmd/pen", "pen/cmd/penctl")
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", overlay, "-buildvcs=auto", "-o", bin, "pen/cmd/pen", "pen/cmd/penctl")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return bin, fmt.Errorf("build the programs: %w\n%s", err, out)

@@ -35,7 +35,7 @@ func TestInstallFromAClone(t *testing.T) {
 		return string(out)
 	}
 	run(dir, "git", "-c", "safe.directory=*", "clone", "-q", "--depth", "1", "file://"+root, clone)
-	if testing.Short() { // make builds with -trimpath, for which nothing is in the build cache
+	if testing.Short() { // saves linking them again
 		must(t, os.CopyFS(filepath.Join(clone, "bin"), os.DirFS(rig.Bin(t))))
 	}
 	run(clone, "make", "-s", "install", "PREFIX="+prefix)

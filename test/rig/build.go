@@ -57,7 +57,7 @@ func buildCommands() (string, error) {
 
 // Build builds our commands into a directory, with more arguments for go build.
 func Build(dir string, more ...string) error {
-	args := append([]string{"build", "-o", dir}, more...)
+	args := append([]string{"build", "-trimpath", "-o", dir}, more...)
 	cmd := exec.Command("go", append(args, "pen/cmd/...")...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -101,7 +101,7 @@ func (b *box) build() {
 	if err := os.Mkdir(b.folder, 0o755); err != nil {
 		b.t.Fatal(err)
 	}
-	cmd := exec.Command("go", "build", "-o", b.folder, "pen/cmd/pen")
+	cmd := exec.Command("go", "build", "-trimpath", "-o", b.folder, "pen/cmd/pen")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=windows", "GOARCH=amd64")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		b.t.Fatalf("build pen.exe: %v\n%s", err, out)
