@@ -23,7 +23,10 @@ import (
 // Level 4 adds health checks that log in, `health redis primary`, `on_down reset`, cookies, header
 // rules, routes that strip, certificates by ACME, discovery, `leastconn`, `survive` and drains.
 //
-// Level 5 has what is stored from 1.3.0 on.
+// Level 5 adds backup servers, weighted round robin, bans, maintenance, serving on standbys, lists of
+// certificates, and exact and wildcard paths in routes.
+//
+// Level 6 has what is stored from 1.4.0 on.
 type Level uint32
 
 // SetLevel raises the level; a lower one changes nothing. The proposer must make sure that all

@@ -22,7 +22,6 @@ import (
 var (
 	// needsForce is the survivor's reply to any change of a shared setting; the suite then forces it.
 	needsForce = refusal{survivor, "no quorum (fallback)", "cluster force COMMAND"}
-	newLevel   = refusals{{mixed, "state level 5 is needed", "see penctl cluster"}}
 	notAlone   = refusal{single, "stands alone", "cluster_key and peers"}
 	alone      = refusal{survivor, "needs a quorum", "start the other node, or see cluster recover"}
 	inCluster  = refusals{{single, "only in a cluster", "cluster NAME"}}
@@ -41,7 +40,7 @@ var keywordRows = []keywordRow{
 	{add: "roundrobin", change: "no roundrobin"},
 	{add: "weight", change: "no weight"},
 	{add: "leastconn", change: "no leastconn"},
-	{add: "weighted_roundrobin", change: "weighted_roundrobin sticky", except: newLevel},
+	{add: "weighted_roundrobin", change: "weighted_roundrobin sticky"},
 	{add: "prio", change: "no prio"},
 	{add: "stubborn", change: "no stubborn"},
 	{add: "hash compat", change: "hash machine"},
@@ -56,12 +55,12 @@ var keywordRows = []keywordRow{
 	// Services and servers.
 	{add: "service a", change: "service b"},
 	{add: "server 1 address 127.0.0.1 port 2", change: "server 1 address 127.0.0.1 port 3"},
-	{add: "server 1 address 127.0.0.1 port 2 backup on", change: "server 1 address 127.0.0.1 port 2 backup sticky", except: newLevel},
+	{add: "server 1 address 127.0.0.1 port 2 backup on", change: "server 1 address 127.0.0.1 port 2 backup sticky"},
 	{add: "emergency 127.0.0.1:2", change: "emergency 127.0.0.1:3"},
 	{add: "abuse 127.0.0.1:2", change: "abuse 127.0.0.1:3"},
 	{add: "resolve 70", change: "resolve 80"},
 	{add: "discover localhost port 2 slots 4-5 family ipv4", change: "discover localhost port 3 slots 5-6 family ipv4"},
-	{add: "discover_keep 70", change: "discover_keep 80", with: "discover localhost port 2 slots 4-5 family ipv4", except: newLevel},
+	{add: "discover_keep 70", change: "discover_keep 80", with: "discover localhost port 2 slots 4-5 family ipv4"},
 	{add: "listen 127.0.0.2:$PORT1", change: "listen 127.0.0.2:$PORT2"},
 	{add: "protocol udp", change: "protocol tcp"},
 
@@ -76,7 +75,7 @@ var keywordRows = []keywordRow{
 	{add: "health_host a.test", change: "health_host b.test", with: "health http /up"},
 	{add: "health_all_down refuse", change: "health_all_down serve", with: withChecks},
 	{add: "health_user ann", change: "health_user bob", with: "health postgres"},
-	{add: "health_database app", change: "health_database shop", with: "health postgres", except: newLevel},
+	{add: "health_database app", change: "health_database shop", with: "health postgres"},
 	{add: "health_password_file $DIR/a.txt", change: "health_password_file $DIR/b.txt", with: "health redis", fileOnly: true},
 	{add: "on_down keep", change: "on_down close"},
 	{add: "on_down reset", change: "on_down close", with: withChecks},
@@ -91,7 +90,7 @@ var keywordRows = []keywordRow{
 	{add: "drain_timeout 7", change: "drain_timeout 8"},
 	{add: "transfer_drain 7", change: "transfer_drain 0"},
 	{add: "survive", change: "no survive"},
-	{add: "serve_standby", change: "no serve_standby", except: newLevel},
+	{add: "serve_standby", change: "no serve_standby"},
 	{add: "tcp_fastclose up", change: "tcp_fastclose both"},
 	{add: "no tcp_nodelay", change: "tcp_nodelay"},
 	{add: "keepalive", change: "no keepalive"},
@@ -118,17 +117,17 @@ var keywordRows = []keywordRow{
 	// HTTP.
 	{add: "http", change: "no http"},
 	{add: "http_forwarded append", change: "http_forwarded keep", with: "http"},
-	{add: "http_forwarded off", change: "http_forwarded keep", with: "http", except: newLevel},
+	{add: "http_forwarded off", change: "http_forwarded keep", with: "http"},
 	{add: "http_reuse", change: "no http_reuse", with: "http"},
 	{add: "http_log", change: "no http_log", with: "http"},
 	{add: "redirect to https://a.test", change: "redirect to https://b.test 301", with: "http"},
 	{add: "respond 404", change: "respond 410", with: "http"},
-	{add: "maintenance", change: "maintenance except 1", with: "http / " + withLists, except: newLevel},
+	{add: "maintenance", change: "maintenance except 1", with: "http / " + withLists},
 	{add: "cookie a", change: "cookie b", with: "http"},
-	{add: "cookie_attributes SameSite=None Path=/a", change: "cookie_attributes Max-Age=60", with: "http / cookie a", except: newLevel},
+	{add: "cookie_attributes SameSite=None Path=/a", change: "cookie_attributes Max-Age=60", with: "http / cookie a"},
 	{add: "header request set A b c", change: "header response add A d", with: "http"},
 	{add: "route a.test/a a strip", change: "route b.test/b b strip", with: "http / " + withOthers},
-	{add: "route a.test=/a a", change: "route */b/*.php b strip", with: "http / " + withOthers, except: newLevel},
+	{add: "route a.test=/a a", change: "route */b/*.php b strip", with: "http / " + withOthers},
 	{add: "response_timeout 7", change: "response_timeout 0.5", with: "http"},
 	{add: "redirect https", change: "redirect https 8443", with: "http"},
 	{add: "error_page 503 $DIR/a.txt", change: "error_page 503 $DIR/b.txt", with: "http", fileOnly: true},
@@ -136,8 +135,8 @@ var keywordRows = []keywordRow{
 
 	// TLS.
 	{add: "ssl_certificate $DIR/a.pem", change: "ssl_certificate $DIR/b.pem"},
-	{add: "ssl_certificate $DIR/a.pem $DIR/b.pem", change: "ssl_certificate $DIR/b.pem $DIR/a", except: newLevel},
-	{add: "ssl_certificate $DIR/a", change: "ssl_certificate $DIR/b", except: newLevel},
+	{add: "ssl_certificate $DIR/a.pem $DIR/b.pem", change: "ssl_certificate $DIR/b.pem $DIR/a"},
+	{add: "ssl_certificate $DIR/a", change: "ssl_certificate $DIR/b"},
 	{add: "ssl_key $DIR/a.pem", change: "ssl_key $DIR/a.key", with: withTLS},
 	{add: "ssl_sni_path $DIR/a", change: "ssl_sni_path $DIR/b", with: withTLS},
 	{add: "ssl_ca_file $DIR/a.pem", change: "ssl_ca_file $DIR/b.pem", with: withTLS},
@@ -204,11 +203,11 @@ var commandRows = []commandRow{
 		before: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir / acme a.test", do: "certificates renew a.test",
 		ask: "certificates", want: "a.test service default state missing",
 	},
-	{before: "acl 3 deny 10.0.0.1 / acl 3 deny 10.0.0.2", do: "acl 3 remove 10.0.0.1", check: entries(3, 1), forced: true, notHere: mixed},
-	{do: "ban 192.0.2.1 5", ask: "client 192.0.2.1", want: "refusal banned", forced: true, except: newLevel},
-	{before: "ban 2001:db8::/64", do: "unban 2001:db8::/64", ask: "client 2001:db8::1", want: "refusal no", forced: true, notHere: mixed},
-	{before: "ban 192.0.2.2 / timeout 9", do: "revert", ask: "bans", want: "192.0.2.2 left forever", forced: true, notHere: mixed},
-	{before: "ban 192.0.2.3 / cluster backup $DIR/backup / unban 192.0.2.3", do: "cluster restore $DIR/backup", ask: "bans", want: "192.0.2.3", forced: true, notHere: mixed},
+	{before: "acl 3 deny 10.0.0.1 / acl 3 deny 10.0.0.2", do: "acl 3 remove 10.0.0.1", check: entries(3, 1), forced: true},
+	{do: "ban 192.0.2.1 5", ask: "client 192.0.2.1", want: "refusal banned", forced: true},
+	{before: "ban 2001:db8::/64", do: "unban 2001:db8::/64", ask: "client 2001:db8::1", want: "refusal no", forced: true},
+	{before: "ban 192.0.2.2 / timeout 9", do: "revert", ask: "bans", want: "192.0.2.2 left forever", forced: true},
+	{before: "ban 192.0.2.3 / cluster backup $DIR/backup / unban 192.0.2.3", do: "cluster restore $DIR/backup", ask: "bans", want: "192.0.2.3", forced: true},
 	{do: "close 0", want: "Forcibly closing connection 0"},
 	{do: "connections close client 127.0.0.9", want: "closed 0"},
 	{do: "reload check", want: "no difference"},
@@ -226,7 +225,7 @@ var commandRows = []commandRow{
 	{before: "cluster drain $SELF", do: "cluster undrain $SELF", check: drained(false), except: refusals{notAlone}},
 	{do: "cluster drain $SELF check", want: "cannot be switched off yet: it holds the addresses", except: refusals{notAlone}},
 	{do: "cluster close $SELF", except: refusals{notAlone, {anyMember, "is not draining", "cluster transfer"}}}, // test/cluster has connections for a drain
-	{do: "cluster level", want: "state level 5", except: refusals{notAlone, {mixed, "knows up to 4", "until all nodes know"}}},
+	{do: "cluster level", want: "state level 6", except: refusals{notAlone, {mixed, "knows up to 5", "until all nodes know"}}},
 	{do: "cluster takeover", want: "holds the address already", except: refusals{notAlone, {quorum | mixed, "there is a quorum", "cluster transfer"}}},
 	// The previous release would need a real address as a successor: see the rolling upgrade of test/cluster.
 	{do: "cluster transfer", check: holds(false), notHere: mixed, except: refusals{notAlone, alone}},

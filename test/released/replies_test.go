@@ -161,8 +161,13 @@ service shop header request set X-Shop yes
 service shop header
 service shop response_timeout 0.5
 service shop response_timeout
+service shop maintenance
+service shop no maintenance
 no service shop
 certificates
+ban 192.0.2.1
+bans
+unban 192.0.2.1
 close 77
 reload
 exit

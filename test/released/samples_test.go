@@ -45,6 +45,8 @@ var (
 		{name: "pair-level-3", by: rig.Release110, nodes: 2, level: 3},
 		{name: "alone-level-4", by: rig.Release120, nodes: 1, level: 4},
 		{name: "pair-level-4", by: rig.Release120, nodes: 2, level: 4},
+		{name: "alone-level-5", by: rig.Release130, nodes: 1, level: 5},
+		{name: "pair-level-5", by: rig.Release130, nodes: 2, level: 5},
 	}
 	early = map[rig.Release][]rig.Edit{
 		rig.Release100: {
@@ -59,12 +61,14 @@ var (
 			{File: "cluster/raft_config.go", Old: "rc.SnapshotThreshold = snapshotEntries", New: "rc.SnapshotThreshold = 4"},
 			{File: "cluster/raft_config.go", Old: "rc.SnapshotInterval = snapshotInterval", New: "rc.SnapshotInterval = time.Second"},
 		},
-		rig.Release120: {
-			{File: "state/standalone/store.go", Old: "minLogSize     = 16 << 20", New: "minLogSize = 1"},
-			{File: "cluster/raft_config.go", Old: "rc.TrailingLogs = trailingEntries", New: "rc.TrailingLogs = 2"},
-			{File: "cluster/raft_config.go", Old: "rc.SnapshotThreshold = snapshotEntries", New: "rc.SnapshotThreshold = 4"},
-			{File: "cluster/raft_config.go", Old: "rc.SnapshotInterval = snapshotInterval", New: "rc.SnapshotInterval = time.Second"},
-		},
+		rig.Release120: earlySince120,
+		rig.Release130: earlySince120,
+	}
+	earlySince120 = []rig.Edit{
+		{File: "state/standalone/store.go", Old: "minLogSize     = 16 << 20", New: "minLogSize = 1"},
+		{File: "cluster/raft_config.go", Old: "rc.TrailingLogs = trailingEntries", New: "rc.TrailingLogs = 2"},
+		{File: "cluster/raft_config.go", Old: "rc.SnapshotThreshold = snapshotEntries", New: "rc.SnapshotThreshold = 4"},
+		{File: "cluster/raft_config.go", Old: "rc.SnapshotInterval = snapshotInterval", New: "rc.SnapshotInterval = time.Second"},
 	}
 )
 
@@ -89,6 +93,14 @@ var level4 = []string{
 	"service shop listen 8443", "service shop acme www.example.org",
 	"service gone", "service gone http", "service gone respond 410", "service moved", "service moved http", "service moved redirect to https://example.org 301",
 	"service cache", "service cache health redis primary", "service cache health_user ann", "service cache on_down reset", "service cache survive",
+}
+
+// level5 is the same for state level 5.
+var level5 = []string{
+	"service shop cookie_attributes SameSite=None Path=/a", "service shop discover_keep 70", "service shop http_forwarded off",
+	"service shop route www.example.org=/health gone", "service shop route */b/*.php gone", "service shop maintenance except office",
+	"service db", "service db health postgres", "service db health_database shop", "service db weighted_roundrobin sticky", "service db serve_standby",
+	"service db server 0 address 10.0.1.3 port 5432 backup sticky", "acl 3 deny 192.0.2.9", "acl 3 remove 192.0.2.9", "ban 192.0.2.1",
 }
 
 // TestSamplesOpen starts ours on what the released version has written, once and long
@@ -184,6 +196,9 @@ func (s sample) questions() []string {
 	if s.level > 2 {
 		all = append(all, "config")
 	}
+	if s.level > 4 {
+		all = append(all, "bans")
+	}
 	if s.nodes > 1 && s.level > 1 { // the first level keeps no changes
 		all = append(all, "cluster log")
 	}
@@ -240,6 +255,11 @@ func (s sample) write(t *testing.T, path string) {
 			p.ask(holder, strings.Fields(line)...)
 		}
 		p.until(holder, "4 addr 127.0.0.1 port 81 ", "service", "shop", "servers")
+	}
+	if s.level > 4 {
+		for _, line := range level5 {
+			p.ask(holder, strings.Fields(line)...)
+		}
 	}
 	time.Sleep(3 * time.Second) // a snapshot is taken, and clients' visits are written
 	p.ask(holder, "blacklist", "77")

@@ -57,18 +57,23 @@ var words = map[string]string{
 	"response_timeout": "0.5", "survive": "", "track": "exec /bin/true", "track_all_down": "serve", "track_expect": "one", "track_fall": "7",
 	"track_host": "www.example.org", "track_interval": "0.5", "track_password_file": "{dir}/password", "track_rise": "7", "track_timeout": "0.5",
 	"track_user": "ann", "transfer_drain": "7",
+
+	// From 1.3.0 on.
+	"cookie_attributes": "Path=/a", "discover_keep": "70", "health_database": "shop", "maintenance": "", "notify_run_as": "nobody",
+	"serve_standby": "", "track_run_as": "nobody", "weighted_roundrobin": "",
 }
 
 // needs are the options without which a word is an error.
 var needs = map[string][]string{
-	"follow":   {"-O", "service web dummy"},
-	"route":    {"--http", "-O", "service web http", "-O", "service web server 0 address 127.0.0.1 port 80"},
-	"redirect": {"--http"},
-	"respond":  {"--http"},
-	"header":   {"--http"},
-	"track":    {"--vip", words["vip"]},
-	"acme":     {"--acme-account", "a@example.org", "--data-dir", "{dir}/data"},
-	"anycast":  {"--announce", "route 112", "--quorum-loss", "hold"},
+	"follow":      {"-O", "service web dummy"},
+	"route":       {"--http", "-O", "service web http", "-O", "service web server 0 address 127.0.0.1 port 80"},
+	"redirect":    {"--http"},
+	"respond":     {"--http"},
+	"header":      {"--http"},
+	"maintenance": {"--http"},
+	"track":       {"--vip", words["vip"]},
+	"acme":        {"--acme-account", "a@example.org", "--data-dir", "{dir}/data"},
+	"anycast":     {"--announce", "route 112", "--quorum-loss", "hold"},
 }
 
 // fileOnly are the words that are no long option.
@@ -82,6 +87,7 @@ var (
 	clustered = []string{
 		"cluster", "cluster_key", "gateway", "notify", "peers", "preempt", "quorum_loss", "self", "timing", "vip", "announce", "anycast",
 		"track", "track_all_down", "track_expect", "track_fall", "track_host", "track_interval", "track_password_file", "track_rise", "track_timeout", "track_user",
+		"notify_run_as", "track_run_as",
 	}
 	inCluster = []string{"--cluster", "shop", "--cluster-key", "{dir}/cluster.key", "--peers", "10.0.0.11"}
 )
@@ -90,7 +96,7 @@ var (
 var asked = []string{
 	"close", "connection", "counters", "exit", "help", "mode", "pid", "recent", "reload", "servers", "services", "socket", "status", "write",
 	"client", "config", "connections", "diff", "doctor", "events", "facts", "reopen", "revert", "upgrade",
-	"certificates",
+	"certificates", "ban", "bans", "unban",
 }
 
 // TestEveryWordIsAccepted gives each flag and word of the released version to both: in
