@@ -102,9 +102,9 @@ const (
 	droppedNewFlow                       // dropped because of a flood
 )
 
-// handleDatagram forwards datagram i of the batch, opening a flow if necessary. A flow whose server
-// is blacklisted, removed or unreachable is replaced by a new one. proxyIn says that some senders
-// send PROXY headers; mayOpen, that a new client may get a flow.
+// handleDatagram forwards datagram i of the batch, opening a flow if necessary. A flow that must
+// leave its server, or finds it unreachable, is replaced by a new one. proxyIn says that some
+// senders send PROXY headers; mayOpen, that a new client may get a flow.
 func (l *loop) handleDatagram(ln *listener, f *frontend, p *sock.Packets, i int, proxyIn, mayOpen bool) datagramResult {
 	peer := p.Sender(i)
 	client, port, scope := peer.Addr()
@@ -135,7 +135,7 @@ func (l *loop) handleDatagram(ln *listener, f *frontend, p *sock.Packets, i int,
 	}
 	if known {
 		c := l.conns.at(index)
-		if c.frontend == f && f.backend.MayStay(c.server, l.stateTime) {
+		if c.frontend == f && !f.backend.MustLeave(c.server, c.client, l.stateTime) {
 			l.flows.touch(index)
 			if l.forward(c, data) {
 				return existingFlow

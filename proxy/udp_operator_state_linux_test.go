@@ -29,8 +29,7 @@ func (c caller) who() string {
 	return name
 }
 
-// An operator's states count for flows as for connections: they end none, and say who gets the
-// next.
+// An operator's states count for flows as for kept HTTP connections.
 func TestOperatorStatesCountForFlows(t *testing.T) {
 	s := newUDP(t, Options{}, 0, datagrams(t, loopback, called("a")), datagrams(t, loopback, called("b")))
 	s.apply(state.SetLevel{Level: 3})
@@ -42,8 +41,8 @@ func TestOperatorStatesCountForFlows(t *testing.T) {
 		back, news string // who has been there gets, and who has not
 	}{{state.Drain, had, other}, {state.Ready, had, ""}, {state.Leave, other, other}, {state.Ready, other, ""}, {state.Maint, other, other}} {
 		s.apply(state.SetServer{Index: i, Fields: state.FieldState, Server: state.Server{State: c.state}})
-		if got := flow.who(); got != had {
-			t.Errorf("%v: a flow moves from %s to %s", c.state, had, got)
+		if got := flow.who(); got != c.back {
+			t.Errorf("%v: a flow gets %s, want %s", c.state, got, c.back)
 		}
 		if got := s.callFrom("127.0.0.1").who(); got != c.back {
 			t.Errorf("%v: a client that knows a server gets %s, want %s", c.state, got, c.back)

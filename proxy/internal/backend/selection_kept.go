@@ -8,31 +8,40 @@ import (
 	"pen/state"
 )
 
-// An HTTP client keeps its connection for many requests, and can change its server between two of
-// them. A mark or silence is no reason to: they are about new connections, and this one works.
+// A client that keeps its server can change it between two HTTP requests, or two datagrams. It does
+// so only if the server has failed or was taken out, and another one would serve it. Silence is no
+// reason: it is a guess from the traffic of other clients.
 
-// IsLeaving reports whether v should lose its kept connections: it is down by its checks, in leave
-// or maint, disabled, a relieved backup, or no longer configured. It takes no lock, so each request
-// may ask.
+// IsLeaving reports whether v should lose its kept connections and flows. It takes no lock, so each
+// request may ask.
 func (s *Service) IsLeaving(v *Server, now state.Time) bool { return s.config.Load().isLeaving(v, now) }
 
 func (cfg *serviceConfig) isLeaving(v *Server, now state.Time) bool {
 	slot, wanted := cfg.slot(v.index), v.operatorState()
-	return slot == nil || slot.server != v || !slot.usable ||
-		wanted == state.Leave || wanted == state.Maint || v.isDisabled(now) || cfg.isDown(v) || cfg.isRelieved(slot, now)
+	switch {
+	case slot == nil, slot.server != v, !slot.usable, wanted == state.Leave, wanted == state.Maint, v.isDisabled(now), cfg.isDown(v):
+		return true
+	case cfg.Protocol == state.UDP:
+		// A server limits its ICMP errors per address, so one flow's error has to count for all. With
+		// `transparent` each flow gets its own, and the server may reject just one client.
+		return v.isBlacklisted(now, cfg.Blacklist) && (!cfg.Transparent || v.hasOperatorMark())
+	}
+	return cfg.isRelieved(slot, now) // a mark is about new connections, and this one works
 }
 
-// MustLeave reports whether a client's next request needs another server than v: v is leaving, and
-// the client would get another one, at once or through the queue. Otherwise v is better than a
-// refusal, unless its check forbids it.
+// MustLeave reports whether a client's next request or datagram needs another server than v: v is
+// leaving, and the client would get another one. Otherwise v is better than nothing. Only a request
+// can also wait in the queue, or get the error that v's check demands.
 func (s *Service) MustLeave(v *Server, client netip.Addr, now state.Time) bool {
 	cfg := s.config.Load()
 	if !cfg.isLeaving(v, now) {
 		return false
 	}
 	client = inet.Canonical(client)
-	other, _ := s.Preview(client, s.affinity.ServerOf(client, now), now)
-	return other != state.None || cfg.isForbidden(v) || cfg.Queue.Places > 0 && !cfg.Stubborn && s.AllFull(v, client, now)
+	if other, _ := s.Preview(client, s.affinity.ServerOf(client, now), now); other != state.None {
+		return true
+	}
+	return cfg.Protocol == state.TCP && (cfg.isForbidden(v) || cfg.Queue.Places > 0 && !cfg.Stubborn && s.AllFull(v, client, now))
 }
 
 // HasWaiting reports whether clients wait in the queue. Kept connections then make room for them.

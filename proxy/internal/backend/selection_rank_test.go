@@ -63,8 +63,8 @@ func TestOnlyAStickyBackupKeepsItsClients(t *testing.T) {
 		w.putInto(0, state.Maint)
 		v := w.holds(client.String(), "B")
 		w.putInto(0, state.Ready)
-		if leaves := w.MustLeave(v, client, w.now); leaves != (want == 0) || !w.MayStay(v, w.now) {
-			t.Errorf("backup %v: a kept connection leaves: %t; a flow stays: %t", mode, leaves, w.MayStay(v, w.now))
+		if leaves := w.MustLeave(v, client, w.now); leaves != (want == 0) {
+			t.Errorf("backup %v: a kept connection leaves: %t", mode, leaves)
 		}
 		if sel := w.SelectByCookie(client, 1, w.now); int(sel.index) != want || w.SuitsCookie(v, state.None, client, w.now) {
 			t.Errorf("backup %v: its cookie gets server %d, or a new browser its connection", mode, sel.index)

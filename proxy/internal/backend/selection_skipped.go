@@ -19,12 +19,11 @@ import (
 //	mayBeTakenOut  when all have failed               yes    yes    yes    yes      (1)   -       -
 //	isSkipped      a new client                       yes    yes    yes    yes      yes   (4)     yes
 //	isSkippedBy    a client with affinity to it       -      yes    yes    yes      (2)   (4)     yes
-//	IsLeaving      a kept HTTP connection             -      yes    yes    yes      -     -       yes
-//	!MayStay       a flow that is at the server       -      -      -      yes      (3)   (3)     (3)
+//	IsLeaving      a kept HTTP connection, a flow     -      yes    yes    yes      (3)   -       yes
 //
 //	(1) if the mark may be an operator's, as before state level 3, see hasOperatorMark
 //	(2) unless this node has yet to confirm the mark, see ignoresMark
-//	(3) unless all servers have failed
+//	(3) only a flow
 //	(4) except one client per silentTrialInterval, see maySend
 //
 // disable includes a time that an operator has set with blacklist. Failed checks do not count while

@@ -277,8 +277,8 @@ func TestOperatorStates(t *testing.T) {
 			if has := strings.Contains(got, "B"); has != (wanted == state.Ready) {
 				t.Errorf("new clients got %s", got)
 			}
-			if !w.Service.MayStay(w.config.Load().slots[1].server, w.now) {
-				t.Error("a flow has to leave")
+			if leaves := w.IsLeaving(w.at(1), w.now); leaves != (known != "B") {
+				t.Errorf("kept clients leave: %t", leaves)
 			}
 			w.server(1, func(srv *state.Server) { srv.State = state.Ready }, state.FieldState)
 			w.visits("10.0.0.1", known)

@@ -28,14 +28,6 @@ func (s *Service) Adopt(v *Server) { v.reserve(math.MaxInt64) }
 // CountFailover counts a flow that has moved to another server.
 func (s *Service) CountFailover() { s.failovers.Add(1) }
 
-// MayStay reports whether a flow may stay with v: v is still configured, and either it is usable or
-// all servers have failed. Draining a server does not move its flows; disabling it does.
-func (s *Service) MayStay(v *Server, now state.Time) bool {
-	cfg := s.config.Load()
-	slot := cfg.slot(v.index)
-	return slot != nil && slot.server == v && slot.usable && (!v.isDisabled(now) && !cfg.hasFailed(v, now) && !cfg.isSilent(v) || !cfg.mayBeTakenOut(v, now) && cfg.allFailed(now))
-}
-
 // FlowFailed blacklists v, as after a failed connect, because a flow found it unreachable. The flow
 // still counts against v.
 func (s *Service) FlowFailed(v *Server, reason error, now state.Time) {

@@ -41,3 +41,40 @@ func TestAnAnsweredCheckEndsTheMarkOfAFlow(t *testing.T) {
 		})
 	}
 }
+
+func (w *world) useUDP() { w.set(state.OptProtocol, state.Int(int(state.UDP))) }
+
+func TestAFlowMovesOnlyToSomethingBetter(t *testing.T) {
+	mark := func(w *world, i int) { w.FlowFailed(w.at(i), errRefused, w.now) }
+	allDown := func(w *world) {
+		w.set(state.OptHealth, state.Text("udp ping pong"))
+		w.at(0).down.Store(&state.Down{Since: w.now})
+		w.at(1).down.Store(&state.Down{Since: w.now})
+		w.updateAllDownPolicy()
+	}
+	for _, c := range []struct {
+		name  string
+		event func(*world)
+		moves bool
+	}{
+		{"maint", func(w *world) { w.putInto(1, state.Maint) }, true},
+		{"maint beside a failed server", func(w *world) { w.putInto(1, state.Maint); mark(w, 0) }, false},
+		{"maint beside a full server", func(w *world) { w.putInto(1, state.Maint); w.limits(0, 1, 1); w.holds("10.0.0.9", "A") }, false},
+		{"marked", func(w *world) { mark(w, 1) }, true},
+		{"marked by another transparent client", func(w *world) { w.set(state.OptTransparent, state.Bool(true)); mark(w, 1) }, false},
+		{"marked and stubborn", func(w *world) { w.set(state.OptStubborn, state.Bool(true)); mark(w, 1) }, false},
+		{"silent", func(w *world) { w.markSilent(w.at(1), inVain, w.now) }, false},
+		{"a relieved backup", func(w *world) { w.backup(1, state.BackupOn, 0) }, false},
+		{"all down", allDown, false},
+		{"all down and refusing", func(w *world) { w.set(state.OptHealthAllDown, state.Int(int(state.AllDownRefuse))); allDown(w) }, false},
+		{"all down but the emergency server", func(w *world) { w.special(state.Emergency); allDown(w) }, true},
+	} {
+		w, client := newWorld(t, 2), clientN(1)
+		w.useUDP()
+		v := w.holds(client.String(), "B")
+		c.event(w)
+		if got := w.MustLeave(v, client, w.now); got != c.moves {
+			t.Errorf("%s: the flow moves: %t, want %t", c.name, got, c.moves)
+		}
+	}
+}
