@@ -52,8 +52,8 @@ func pageBehind(t testing.TB, g *gate, name string) string {
 	return at
 }
 
-// TestSilenceIsSeen: of streams and datagrams. Three clients wait for a
-// server that hangs; when it goes on they have their answers, and it is well.
+// TestSilenceIsSeen: three clients wait for a server that hangs; when it goes on they have their
+// answers, and it is well. Unanswered datagrams say nothing about a server.
 func TestSilenceIsSeen(t *testing.T) {
 	const silence = 100 * time.Millisecond
 	request := "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
@@ -131,9 +131,13 @@ func TestSilenceIsSeen(t *testing.T) {
 			for n := range 6 {
 				clients = append(clients, talk(20+n))
 			}
-			eventually(t, "silence", func() bool { return s.Servers("")[0].Silent.Since != 0 })
-			eventually(t, "it is counted", func() bool { return s.Servers("")[0].WentDown > 0 })
-			if got := s.Servers(""); !got[0].Skipped || got[1].Silent.Since != 0 || got[0].WentDown != 1 {
+			if tt.name == "udp" {
+				time.Sleep(5 * silence)
+			} else {
+				eventually(t, "silence", func() bool { return s.Servers("")[0].Silent.Since != 0 })
+				eventually(t, "it is counted", func() bool { return s.Servers("")[0].WentDown > 0 })
+			}
+			if got, want := s.Servers(""), tt.name != "udp"; got[0].Skipped != want || got[1].Silent.Since != 0 || (got[0].WentDown == 1) != want {
 				t.Errorf("got %+v", got)
 			}
 			g.open()
@@ -161,4 +165,21 @@ func TestServersThatNeverAnswerAreWell(t *testing.T) {
 			t.Errorf("got %+v", got)
 		}
 	}
+}
+
+func TestDataOnAnOldConnectionEndsSilence(t *testing.T) {
+	s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) { io.Copy(c, c) }))
+	c := s.dial()
+	exchange := func() {
+		io.WriteString(c, "x")
+		if _, err := c.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	exchange()
+	silent := state.Down{Since: state.At(time.Now()), Reason: "no answer"}
+	s.apply(state.SetLevel{Level: state.NewestLevel}, state.SetServer{Fields: state.FieldSilent, Server: state.Server{Silent: silent}})
+	eventually(t, "silence", func() bool { return s.Servers("")[0].Silent == silent })
+	exchange()
+	eventually(t, "its end", func() bool { return s.Servers("")[0].Silent.Since == 0 })
 }

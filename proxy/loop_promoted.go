@@ -134,7 +134,7 @@ func (l *loop) readPromoted(c *conn, p *promotedConn, read func(*kernelpath.Join
 	if err != nil {
 		return
 	}
-	before := c.lastActive
+	before, serverSent := c.lastActive, st.Bytes[serverSide] > p.entry.counted[serverSide]
 	for side := range c.half {
 		h := &c.half[side]
 		if counted := &p.entry.counted[side]; st.Bytes[side] > *counted {
@@ -150,6 +150,8 @@ func (l *loop) readPromoted(c *conn, p *promotedConn, read func(*kernelpath.Join
 		l.noteFirstByte(c)
 		l.onServerData(c)
 		c.frontend.backend.RecordFirstByte(c.server, time.Duration(c.lastActive-before)*tickLength, d.is(spoke), l.stateTime)
+	} else if serverSent {
+		c.frontend.backend.RecordData(c.server, l.stateTime)
 	}
 	p.total = st.Total
 	c.noteEnds(&st)

@@ -96,8 +96,8 @@ func (l *loop) readOnce(c *conn, src, dst *half, buf []byte) []byte {
 	}
 	src.read += uint64(n)
 	src.flags |= spoke
-	if dst.flags&written == 0 && dst == &c.half[clientSide] {
-		l.onFirstByte(c)
+	if dst == &c.half[clientSide] {
+		l.onServerRead(c)
 	}
 	c.lastActive = l.tick
 	if l.onRequest != nil && src == &c.half[clientSide] && !src.is(speaksHTTP) {
@@ -239,6 +239,9 @@ func (l *loop) splice(c *conn, src, dst *half, limit int) int {
 	}
 	src.read += uint64(n)
 	l.buffers.read += int64(n)
+	if dst == &c.half[clientSide] {
+		l.onServerRead(c)
+	}
 	c.lastActive = l.tick
 	if n < minSplice {
 		src.flags &^= useSplice

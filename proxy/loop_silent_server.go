@@ -25,7 +25,7 @@ func (c *conn) silenceDeadline() tick {
 // not been reported to RecordResponseTimeout yet.
 func (c *conn) awaitsAnswer() bool {
 	d := &c.half[clientSide]
-	return (c.isOpen() || c.phase == phaseFlow) && d.flags&(written|waitNoted) == 0 && (d.is(spoke) || c.server.SpeaksFirst())
+	return c.isOpen() && d.flags&(written|waitNoted) == 0 && (d.is(spoke) || c.server.SpeaksFirst())
 }
 
 // onSilence handles a connection that has been idle for too long. It records an overdue response
@@ -37,9 +37,6 @@ func (l *loop) onSilence(c *conn) {
 	if c.awaitsAnswer() && c.lastActive+ticks(c.frontend.backend.AnswerTimeout(c.server)) <= l.tick {
 		d.flags |= waitNoted
 		c.frontend.backend.RecordResponseTimeout(c.server, c.client, l.stateTime-state.Time(l.quietFor(c).Milliseconds()), l.stateTime)
-	}
-	if !c.isOpen() {
-		return
 	}
 	if d.flags&(written|responseOverdue) == 0 {
 		d.flags |= responseOverdue
@@ -59,8 +56,12 @@ func (l *loop) quietFor(c *conn) time.Duration {
 	return time.Duration(l.tick-c.lastActive) * tickLength
 }
 
-// onFirstByte records the server's first byte on c.
-func (l *loop) onFirstByte(c *conn) {
+// onServerRead records that c's server has sent data. Call it before lastActive is updated.
+func (l *loop) onServerRead(c *conn) {
+	if c.half[clientSide].is(written) {
+		c.frontend.backend.RecordData(c.server, l.stateTime)
+		return
+	}
 	l.noteFirstByte(c)
 	l.onServerData(c)
 	c.frontend.backend.RecordFirstByte(c.server, l.quietFor(c), c.half[clientSide].is(spoke), l.stateTime)

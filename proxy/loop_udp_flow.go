@@ -189,10 +189,10 @@ func (l *loop) relayReplies(c *conn) {
 		l.enlargeBuffer(fl, c.half[serverSide].fd, true)
 	}
 	fl.replied = true
+	l.onServerRead(c)
 	if !fl.answered {
 		fl.answered = true
 		c.frontend.backend.ServerUp(c.server, l.stateTime)
-		l.onFirstByte(c)
 		c.half[clientSide].flags |= written
 	}
 	for i := range n {

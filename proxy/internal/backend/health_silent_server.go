@@ -15,12 +15,12 @@ import (
 // A server may accept connections and never respond, because its kernel accepts on behalf of a hung
 // process. Client traffic reveals this. A server that has responded before is marked silent when
 // several clients with different addresses have sent data and waited for silenceTimeout, and it has
-// responded to no client meanwhile. New clients then skip it, except for an occasional trial
-// client. Its first response, to that client or to one still waiting, ends the silence; a
-// successful connect does not.
+// sent nothing to any client meanwhile. New clients then skip it, except for an occasional trial
+// client. Any byte that it sends to a client ends the silence; a successful connect does not.
 //
-// If the protocol has no responses, no server becomes silent. A server with slow responses gets a
-// longer timeout. findHanging is a second way to detect a silent server.
+// If the protocol has no responses, no server becomes silent. Nor does a UDP server, which rightly
+// ignores datagrams that anybody can forge. A server with slow responses gets a longer timeout.
+// findHanging is a second way to detect a silent server.
 
 const (
 	silentClients       = 3                   // distinct clients that must time out
@@ -33,7 +33,7 @@ const (
 // silence tracks whether, and how fast, a server responds to its clients.
 type silence struct {
 	silent        atomic.Pointer[state.Down] // since when it is silent, and why; nil: not known to be
-	lastFirstByte atomic.Int64               // state.Time of the last first byte on a connection
+	lastByte      atomic.Int64               // state.Time of the last byte that it sent to any client
 	silentTriedAt atomic.Int64               // state.Time of the last trial client
 	speaksFirst   atomic.Bool                // it sends before the client does
 	firstByteTime firstByteTime
@@ -65,28 +65,44 @@ func (v *Server) SpeaksFirst() bool { return v.speaksFirst.Load() }
 // RecordFirstByte records v's first byte on a connection, which took waited. spoke reports that the
 // client had sent data before.
 func (s *Service) RecordFirstByte(v *Server, waited time.Duration, spoke bool, now state.Time) {
-	v.lastFirstByte.Store(int64(now))
 	if speaksFirst := !spoke && waited < s.silence; speaksFirst != v.speaksFirst.Load() {
 		v.speaksFirst.Store(speaksFirst)
 	}
-	if v.anyWaiting.Load() || v.silent.Load() != nil || waited >= s.silence/2 || v.slowestExpired(now) {
-		s.noteLateAnswer(v, waited, now)
+	if v.silent.Load() != nil || waited >= s.silence/2 || v.slowestExpired(now) {
+		v.noteLateAnswer(waited, now)
 	} else {
 		v.firstByteTime.add(waited)
 	}
+	s.RecordData(v, now)
 }
 
-// noteLateAnswer is RecordFirstByte's slow path: the response was slow, or other clients timed out.
-func (s *Service) noteLateAnswer(v *Server, waited time.Duration, now state.Time) {
+// RecordData records that v has sent data to a client, which refutes its silence. Each read may call
+// it: it writes to shared memory at most once per millisecond.
+func (s *Service) RecordData(v *Server, now state.Time) {
+	if last := state.Time(v.lastByte.Load()); now > last || now < last-clockSkew { // the clock may be set back
+		v.lastByte.Store(int64(now))
+	}
+	if v.anyWaiting.Load() || v.silent.Load() != nil {
+		v.forgetWaiting()
+		s.endSilence(v, "answers again", now)
+	}
+}
+
+func (v *silence) forgetWaiting() {
 	v.mu.Lock()
+	defer v.mu.Unlock()
 	v.waiting = v.waiting[:0]
 	v.anyWaiting.Store(false)
-	if began := now - state.Time(waited.Milliseconds()); v.silent.Load() == nil && began >= v.endedAt { // otherwise the time measures a hang
+}
+
+// noteLateAnswer is RecordFirstByte's slow path. It ignores a time that measures a hang.
+func (v *silence) noteLateAnswer(waited time.Duration, now state.Time) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if began := now - state.Time(waited.Milliseconds()); v.silent.Load() == nil && began >= v.endedAt {
 		v.firstByteTime.add(waited)
 		v.rememberSlow(waited, now)
 	}
-	v.mu.Unlock()
-	s.endSilence(v, "answers again", now)
 }
 
 // rememberSlow updates the slowest recent response time. The caller holds mu.
@@ -108,7 +124,7 @@ func (v *silence) slowestExpired(now state.Time) bool {
 // RecordResponseTimeout records that a client has waited for v's response for AnswerTimeout,
 // starting at since.
 func (s *Service) RecordResponseTimeout(v *Server, client netip.Addr, since, now state.Time) {
-	answered := state.Time(v.lastFirstByte.Load())
+	answered := state.Time(v.lastByte.Load())
 	if answered == 0 || since+idleClockSlack < answered {
 		return // the protocol may have no responses, or other clients get theirs
 	}
@@ -170,7 +186,8 @@ func (s *Service) endSilence(v *Server, why string, now state.Time) {
 }
 
 // mayMarkSilent reports whether v may be marked silent. At most a third of the servers may be (one,
-// if there are few), and never the last available one.
+// if there are few), and never the last available one of its rank: a guess must not start a backup,
+// which may be a second writer.
 func (cfg *serviceConfig) mayMarkSilent(v *Server, now state.Time) bool {
 	if slot := cfg.slot(v.index); cfg.Blacklist <= 0 || v.index < 0 || slot == nil || slot.server != v {
 		return false
@@ -185,7 +202,7 @@ func (cfg *serviceConfig) mayMarkSilent(v *Server, now state.Time) bool {
 		switch {
 		case slot.server.silent.Load() != nil:
 			silent++
-		case slot.server != v && !cfg.isUnavailable(slot.server, now):
+		case slot.server != v && slot.rank() <= cfg.slots[v.index].rank() && !cfg.excludes(slot) && !cfg.isUnavailable(slot.server, now):
 			left++
 		}
 	}
@@ -229,9 +246,7 @@ func (v *Server) updateSilence(d state.Down) (outdated bool) {
 		n.stateSilent, n.silenceEchoPending = d.Since, false
 		if !echo {
 			v.transitions.changedExternally.Store(true)
-			v.mu.Lock()
-			v.waiting = v.waiting[:0]
-			v.mu.Unlock()
+			v.forgetWaiting()
 			if d.Since == 0 {
 				v.silent.Store(nil)
 			} else {
@@ -242,8 +257,8 @@ func (v *Server) updateSilence(d state.Down) (outdated bool) {
 	return n.stateHasHealth && v.silentNow().Since != n.stateSilent
 }
 
-// A server is hanging if minHangingConns connections wait for its first byte and it has sent no
-// first byte for hangingAfter. Unlike RecordResponseTimeout, this needs neither distinct clients
+// A server is hanging if minHangingConns connections wait for its first byte and it has sent
+// nothing for hangingAfter. Unlike RecordResponseTimeout, this needs neither distinct clients
 // nor an earlier response. It therefore detects a server that has hung ever since this node began
 // serving, or whose clients share one address. The server is marked silent if mayMarkSilent allows,
 // and otherwise just skipped.
@@ -256,7 +271,7 @@ const (
 func (s *Service) findHanging(cfg *serviceConfig, now state.Time) (any bool) {
 	for i := range cfg.slots {
 		v := cfg.slots[i].server
-		if v.unanswered.Load() >= minHangingConns && now-state.Time(v.lastFirstByte.Load()) >= hangingAfter {
+		if v.unanswered.Load() >= minHangingConns && now-state.Time(v.lastByte.Load()) >= hangingAfter {
 			if !v.isHanging() {
 				s.markSilent(v, fmt.Sprintf("accepted, no answer on %d connections", v.unanswered.Load()), now)
 			}
@@ -268,4 +283,4 @@ func (s *Service) findHanging(cfg *serviceConfig, now state.Time) (any bool) {
 }
 
 // isHanging reports whether v was found to hang and has not answered since.
-func (v *Server) isHanging() bool { return v.hangingSeenAt.Load() > v.lastFirstByte.Load() }
+func (v *Server) isHanging() bool { return v.hangingSeenAt.Load() > v.lastByte.Load() }

@@ -212,3 +212,22 @@ func TestAnHourOfSyslog(t *testing.T) {
 		}
 	}
 }
+
+func TestStrangersDoNotSilenceAWorkingServer(t *testing.T) {
+	for name, prepare := range map[string]func(*observed){
+		"it sends to another client": func(w *observed) { w.RecordData(w.at(1), w.now-1000) },
+		"only a backup is left":      func(w *observed) { w.backup(0, state.BackupOn, 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newObserved(t, 2)
+			w.answers(1, time.Millisecond)
+			w.now += 10_000
+			prepare(w)
+			for i := range silentClients {
+				w.waits(1, clientN(i).String())
+			}
+			w.wantTransitions()
+			w.visits("10.0.9.9", "B")
+		})
+	}
+}

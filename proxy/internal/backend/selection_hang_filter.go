@@ -61,7 +61,7 @@ func (s *Service) hangFilterFor(cfg *serviceConfig, client netip.Addr, now state
 	}
 	for i := range cfg.slots {
 		if slot := &cfg.slots[i]; cfg.isAvailable(slot, client, now) {
-			last = max(last, state.Time(slot.server.lastFirstByte.Load()))
+			last = max(last, state.Time(slot.server.lastByte.Load()))
 		}
 	}
 	if now-last < hangingAfter {

@@ -41,11 +41,11 @@ func TestAServerThatHangsLeavesHalfThePlaces(t *testing.T) {
 			if served[v.index]++; v.index == hung {
 				held = append(held, hanging{v, now + 5000, now + stays})
 			} else {
-				v.lastFirstByte.Store(int64(w.now))
+				v.lastByte.Store(int64(w.now))
 				w.Release(v)
 			}
 			if tt.answers {
-				w.config.Load().slots[hung].server.lastFirstByte.Store(int64(w.now))
+				w.config.Load().slots[hung].server.lastByte.Store(int64(w.now))
 			}
 			for len(held) > 0 && held[0].until <= now {
 				w.AddUnanswered(held[0].v, -1)
