@@ -61,10 +61,11 @@ func (l *loop) releaseBuffer(c *conn) {
 	}
 }
 
-// countOverruns adds the datagrams dropped at a socket since *seen to f's counter, and updates
-// *seen.
-func (l *loop) countOverruns(f *frontend, fd sock.FD, seen *uint32) {
-	now := sock.Overruns(fd)
-	f.overruns.Add(uint64(now - *seen))
-	*seen = now
+// countOverruns adds the datagrams dropped at a socket since *seen to f's counter, updates *seen, and
+// returns their number.
+func (l *loop) countOverruns(f *frontend, fd sock.FD, seen *uint32) int {
+	lost := sock.Overruns(fd) - *seen
+	f.overruns.Add(uint64(lost))
+	*seen += lost
+	return int(lost)
 }

@@ -3,49 +3,37 @@ package proxy
 import (
 	"net/netip"
 	"syscall"
-	"time"
 
 	"pen/proxy/internal/proxyproto"
 	"pen/proxy/internal/sock"
 )
 
 const (
-	maxReceive       = 512 // datagrams taken from a listener in one turn
-	maxNewFlows      = 64  // new flows in one turn; further datagrams wait for the next
-	maxNewFlowsFlood = 1   // the same in a flood; datagrams of further new clients are dropped
-
-	// floodAfter is how long a listener's socket must stay backlogged to count as flooded. Then
-	// datagrams of new clients are dropped, so that those of existing flows are not. The flood is
-	// over after floodCooldown without a drop.
-	floodAfter    = 10 * time.Millisecond
-	floodCooldown = time.Second
+	maxReceive  = 512 // datagrams taken from a listener in one turn
+	maxNewFlows = 64  // new flows in one turn; further datagrams wait for the next
 )
 
-// floodState tracks overload of one loop's socket of a listener.
+// floodState tracks overload of one loop's socket of a listener. A flood begins when the kernel drops
+// datagrams faster than the loop reads them, and ends when the socket is empty. So neither a burst
+// that fits nor the backlog after a pause is a flood, and pen's own drops cannot prolong one.
 type floodState struct {
-	since time.Time // backlogged in every turn since then; zero: not backlogged
-	until time.Time // new flows are throttled until then
+	backlogged bool // the last batch was full
+	flooded    bool
 
 	overruns uint32 // kernel drops already counted
 	filtered uint32 // last seen value of listener.filtered
 }
 
-// noteLeftover notes that a turn has left datagrams unread, and reports whether a flood has just
-// begun.
-func (flood *floodState) noteLeftover(now time.Time) bool {
-	if flood.since.IsZero() {
-		flood.since = now
-	}
-	if now.Sub(flood.since) < floodAfter {
-		return false
-	}
-	began := !now.Before(flood.until)
-	flood.until = now.Add(floodCooldown)
-	return began
+// noteBatch records a read of n datagrams. lost is how many the kernel has dropped since the last.
+func (flood *floodState) noteBatch(n, lost int) {
+	full := n == sock.BatchSize
+	flood.flooded = full && (flood.flooded || flood.backlogged && lost >= n)
+	flood.backlogged = full
 }
 
 // receive reads datagrams from a listener. Those of existing flows are always forwarded. Creating a
-// flow costs ten times as much, so new flows are limited per turn, and throttled in a flood.
+// flow costs ten times as much, so in a flood new clients are dropped as far as needed to keep half
+// of the socket's buffer free.
 func (l *loop) receive(ln *listener) {
 	f := ln.frontend.Load()
 	if f == nil || ln.retired.Load() {
@@ -61,35 +49,30 @@ func (l *loop) receive(ln *listener) {
 		flood.filtered, flood.overruns = n, sock.Overruns(fd) // drops by the standby filter are not overruns
 	}
 	proxyIn := !f.settings.Load().ProxyIn.None()
-	flooded, limit := l.now.Before(flood.until), maxNewFlows
-	if flooded {
-		limit = maxNewFlowsFlood
-	}
-	for got, fresh := 0, 0; got < maxReceive && (flooded || fresh < limit); {
+	for got, fresh := 0, 0; got < maxReceive && fresh < maxNewFlows; got += sock.BatchSize {
 		n, err := p.Receive(fd, true)
+		lost := 0
 		if err != 0 {
-			flood.since = time.Time{}
-			return
+			n = 0
+		} else if n == sock.BatchSize {
+			lost = l.countOverruns(f, fd, &flood.overruns)
 		}
+		flood.noteBatch(n, lost)
+		mayOpen := !flood.flooded || !sock.IsHalfFull(fd)
 		for i := range n {
-			switch l.handleDatagram(ln, f, p, i, proxyIn, !flooded || fresh < limit) {
+			switch l.handleDatagram(ln, f, p, i, proxyIn, mayOpen) {
 			case newFlow:
 				fresh++
 			case droppedNewFlow:
 				f.droppedFlood.Add(1)
-				flood.until = l.now.Add(floodCooldown)
+				if ln.pauseLog.Allow(l.now, shortageLogEvery) {
+					l.engine.log.Warn("UDP overload: dropping datagrams of new clients", "listener", ln.String())
+				}
 			}
 		}
-		if got == 0 && n == sock.BatchSize {
-			l.countOverruns(f, fd, &flood.overruns)
-		}
-		if got += n; n < sock.BatchSize {
-			flood.since = time.Time{}
+		if !flood.backlogged {
 			return
 		}
-	}
-	if flood.noteLeftover(l.now) && ln.pauseLog.Allow(l.now, shortageLogEvery) {
-		l.engine.log.Warn("UDP overload: dropping datagrams of new clients", "listener", ln.String())
 	}
 }
 

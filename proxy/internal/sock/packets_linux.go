@@ -232,6 +232,13 @@ func (p *Peer) bytes() []byte { return unsafe.Slice((*byte)(unsafe.Pointer(&p.ra
 // its buffer was full.
 func Overruns(fd FD) uint32 { return memoryInfo(fd)[unix.SK_MEMINFO_DROPS] }
 
+// IsHalfFull reports whether the datagrams that wait at a listener take more than half of its buffer.
+// Linux frees the memory of those that were read in steps of up to a quarter.
+func IsHalfFull(fd FD) bool {
+	info := memoryInfo(fd)
+	return info[unix.SK_MEMINFO_RMEM_ALLOC] > info[unix.SK_MEMINFO_RCVBUF]/2
+}
+
 // ReceiveBuffer returns how much memory the datagrams that wait at a socket may take.
 func ReceiveBuffer(fd FD) int {
 	size, _ := socketOption(fd, unix.SO_RCVBUF)

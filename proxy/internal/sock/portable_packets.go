@@ -180,6 +180,13 @@ func Overruns(fd FD) uint32 {
 	return s.dropped
 }
 
+// IsHalfFull reports whether the datagrams that wait at a listener take more than half of its queue.
+func IsHalfFull(fd FD) bool {
+	s := lock(fd)
+	defer s.mu.Unlock()
+	return s.queued > listenerBuffer/2
+}
+
 // ReceiveBuffer returns flowBuffer.
 func ReceiveBuffer(FD) int { return flowBuffer }
 
