@@ -92,7 +92,7 @@ func (l *loop) connectFlow(c *conn) bool {
 			continue
 		}
 		f.backend.Connecting(&c.selection, v, c.client, l.stateTime)
-		f.backend.FlowPlaced(v)
+		f.backend.FlowPlaced(v, l.stateTime)
 		c.server, c.half[serverSide].fd = v, fd
 		l.enlargeBuffer(l.flows.at(c.index), fd, false)
 		if l.watchFlow(c) != 0 {

@@ -58,6 +58,9 @@ func (c *checks) server(s *state.Service, server *state.Server, at position, i i
 	if server.Soft < 0 {
 		c.warnf(at, "server %d max %d: it counts as always full", i, server.Soft)
 	}
+	if server.Backup == state.BackupOn && s.Protocol == state.UDP && s.Health.Check == "" && !Direct(s) {
+		c.warnf(at, "server %d is a backup without a health check: its clients lose datagrams in trying a failed server; add `health`, or write `backup sticky`", i)
+	}
 	c.list(at, fmt.Sprintf("server %d acl", i), server.ACL)
 	c.serverIsPen(s, server, at, fmt.Sprintf("server %d", i))
 }

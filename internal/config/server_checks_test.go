@@ -22,3 +22,13 @@ func TestChecksCostInProportionToTheServices(t *testing.T) {
 		t.Errorf("got %.0f allocations for 25 services and %.0f for 250, want about ten times as many", few, many)
 	}
 }
+
+func TestUDPBackupAsksForACheck(t *testing.T) {
+	const servers = "listen 5300\nserver 0 address 10.0.1.1 port 53\nserver 1 address 10.0.1.2 port 53 backup"
+	for rest, want := range map[string]bool{"\nprotocol udp": true, "": false, " sticky\nprotocol udp": false, "\nprotocol udp\nhealth dns a.test": false} {
+		report := Checker{}.Examine(plan(t, read(t, servers+rest+"\n")), nil)
+		if got := strings.Contains(fmt.Sprint(report), "backup without a health check"); got != want || !report.OK() {
+			t.Errorf("%q: got %v, want a warning: %t", rest, report, want)
+		}
+	}
+}

@@ -9,7 +9,7 @@ import (
 // Clients skip a server for one of two reasons. Either an operator has taken it out, and then no
 // recovery brings it back. Or it has failed and is marked, which expires after the blacklist time.
 // Where a connect can show recovery, pen probes the server itself (see retrier), so that clients
-// need not. Only a silent server needs an occasional trial client.
+// need not. Only a silent server, or one for UDP, needs an occasional trial client.
 //
 // A server that is ready, unmarked, responsive and passing its health checks is always available.
 // Otherwise the answer depends on the caller:
@@ -79,7 +79,7 @@ func (cfg *serviceConfig) isMarked(v *Server, now state.Time) bool {
 	if cfg.retriesFailed && seconds > 0 && !v.hasOperatorMark() {
 		seconds += int(ConnectTimeout(&cfg.Settings)/time.Second) + 1 // allow for the retrier's final probe
 	}
-	return v.isBlacklisted(now, seconds)
+	return v.isBlacklisted(now, seconds) || seconds > 0 && v.isOnTrial(now)
 }
 
 // mayBeTakenOut reports whether an operator has taken v out, or may have: below state level 3 an

@@ -56,6 +56,7 @@ type Server struct {
 	wanted           atomic.Uint32 // the state.ServerState that an operator has set
 	clearableMark    atomic.Int64  // a mark that a success clears before it expires
 	confirmedFailure atomic.Int64  // a mark that this node has confirmed since it began serving, see isUnconfirmed
+	trialFlowAt      atomic.Int64  // state.Time of the last trial flow, see isOnTrial
 
 	down    atomic.Pointer[state.Down] // since when it fails its health checks; nil: it does not
 	watched atomic.Bool                // this node checks it, and the results count

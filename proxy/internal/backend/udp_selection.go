@@ -19,8 +19,23 @@ func (s *Service) Reselect(client netip.Addr, port uint16, now state.Time) Selec
 	return s.newSelection(client, port, s.affinity.ServerOf(client, now), s.affinity.Slot(client), now, true)
 }
 
-// FlowPlaced ends the connect attempt of a flow. The flow counts against v until Release.
-func (s *Service) FlowPlaced(v *Server) { s.attemptDone(v) }
+// FlowPlaced ends the connect attempt of a flow. The flow counts against v until Release. The first
+// one after v's blacklist time is a trial, see isOnTrial.
+func (s *Service) FlowPlaced(v *Server, now state.Time) {
+	s.attemptDone(v)
+	if v.failedAt.Load() > v.trialFlowAt.Load() && !v.isBlacklisted(now, s.config.Load().Blacklist) {
+		v.trialFlowAt.Store(int64(now))
+	}
+}
+
+// isOnTrial reports whether one flow is finding out whether v is back, so that the others need not.
+// A reply clears the mark, and an ICMP error renews it. Without either the trial ends by itself,
+// since the protocol may have no replies.
+func (v *Server) isOnTrial(now state.Time) bool {
+	const trialTime = state.Time(4_000) // Linux reports a machine that is off after 3 s of ARP
+	failedAt, began := state.Time(v.failedAt.Load()), state.Time(v.trialFlowAt.Load())
+	return failedAt != 0 && began > failedAt && now > began-clockSkew && now < began+trialTime
+}
 
 // Adopt counts a flow that another process has begun against v, whatever its limit, until Release.
 func (s *Service) Adopt(v *Server) { v.reserve(math.MaxInt64) }

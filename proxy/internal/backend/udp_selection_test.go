@@ -78,3 +78,38 @@ func TestAFlowMovesOnlyToSomethingBetter(t *testing.T) {
 		}
 	}
 }
+
+func TestOneFlowTriesAServerWhoseMarkHasExpired(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		outcome func(*world)
+		want    string
+	}{
+		{"none yet", func(w *world) { w.now += 3500 }, "ABB"},
+		{"a reply", func(w *world) { w.ServerUp(w.at(0), w.now) }, "ABA"},
+		{"an error", func(w *world) { w.FlowFailed(w.at(0), errRefused, w.now); w.now += 10_000 }, "ABB"},
+		{"the protocol has no replies", func(w *world) { w.now += 4000 }, "ABA"},
+	} {
+		w, client, got := newWorld(t, 2), clientN(1), ""
+		w.useUDP()
+		w.backup(1, state.BackupOn, 0)
+		place := func() {
+			sel := w.Select(client, 0, w.now)
+			v, _ := w.NextNow(&sel, client, w.now)
+			w.Connecting(&sel, v, client, w.now)
+			w.FlowPlaced(v, w.now)
+			got += serverName(v.index)
+		}
+		w.FlowFailed(w.at(0), errRefused, w.now)
+		w.now += 30_000
+		place()
+		place()
+		if w.MustLeave(w.at(0), client, w.now) {
+			t.Errorf("%s: the trial flow has to move", c.name)
+		}
+		c.outcome(w)
+		if place(); got != c.want {
+			t.Errorf("%s: flows got %s, want %s", c.name, got, c.want)
+		}
+	}
+}
