@@ -2,12 +2,15 @@ package proxy
 
 import (
 	"net"
+	"net/netip"
+	"os/exec"
 	"syscall"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"pen/proxy/internal/sock"
 	"pen/test/tier"
 )
 
@@ -101,5 +104,29 @@ func TestBurstsArriveOrAreCounted(t *testing.T) {
 	})
 	if s.Stats("").Overruns == lost {
 		t.Error("nothing was lost: the burst was too small")
+	}
+}
+
+func TestRepliesThatWaitForARPLeaveRoomForOthers(t *testing.T) {
+	needNativeSockets(t)
+	tier.NeedProgram(t, "ip")
+	if !inOwnNetwork(t) {
+		return
+	}
+	const link = "ip link add v0 up type veth peer name v1 && ip link set v1 up && ip addr add 10.9.0.1/24 dev v0"
+	if out, err := exec.Command("sh", "-c", link).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	fds, err := (&sock.Listen{Addr: netip.MustParseAddrPort("10.9.0.1:53")}).Datagram(1)
+	if err != 0 {
+		t.Fatal(err)
+	}
+	defer sock.Close(fds[0])
+	reply := make([]byte, 1200)
+	for i := range 10_000 {
+		absent := &unix.SockaddrInet4{Addr: [4]byte{10, 9, 0, byte(2 + i%100)}, Port: 53}
+		if err := unix.Sendto(int(fds[0]), reply, unix.MSG_DONTWAIT, absent); err != nil {
+			t.Fatalf("reply %d: %v", i, err)
+		}
 	}
 }

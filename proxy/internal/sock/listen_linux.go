@@ -65,6 +65,11 @@ func (l *Listen) Datagram(n int) (all []FD, err Errno) {
 	return all, 0
 }
 
+// listenerSendBuffer is shared by the replies to all clients of a UDP listener. Those to a neighbour
+// that is switched off wait for ARP, and take up to 208 KiB, which is all of Linux's default. This
+// leaves room beside 150 such clients.
+const listenerSendBuffer = 16 << 20
+
 func (l *Listen) datagram(shared bool) (FD, Errno) {
 	var at address
 	family := l.address(&at)
@@ -73,6 +78,9 @@ func (l *Listen) datagram(shared bool) (FD, Errno) {
 		return -1, err
 	}
 	SetReceiveBuffer(fd, listenerBuffer)
+	if setOption(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, listenerSendBuffer) != 0 {
+		setOption(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, listenerSendBuffer)
+	}
 	sharePort([]FD{fd}, shared)
 	if err = l.prepare(fd, family); err == 0 && l.Addr.Addr().IsUnspecified() { // see Packets.Local
 		err = setIPFlag(fd, family, unix.IP_PKTINFO, unix.IPV6_RECVPKTINFO)
