@@ -11,6 +11,10 @@ import (
 const (
 	maxReceive  = 512 // datagrams taken from a listener in one turn
 	maxNewFlows = 64  // new flows in one turn; further datagrams wait for the next
+
+	// floodFill is how full a flooded socket may be. The rest is for what arrives while the loop has
+	// no processor. It exceeds the error of sock.Fill, so dropping alone never empties the socket.
+	floodFill = 0.3
 )
 
 // floodState tracks overload of one loop's socket of a listener. A flood begins when the kernel drops
@@ -32,8 +36,8 @@ func (flood *floodState) noteBatch(n, lost int) {
 }
 
 // receive reads datagrams from a listener. Those of existing flows are always forwarded. Creating a
-// flow costs ten times as much, so in a flood new clients are dropped as far as needed to keep half
-// of the socket's buffer free.
+// flow costs ten times as much, so in a flood new clients are dropped as far as needed to keep the
+// socket at floodFill.
 func (l *loop) receive(ln *listener) {
 	f := ln.frontend.Load()
 	if f == nil || ln.retired.Load() {
@@ -58,7 +62,7 @@ func (l *loop) receive(ln *listener) {
 			lost = l.countOverruns(f, fd, &flood.overruns)
 		}
 		flood.noteBatch(n, lost)
-		mayOpen := !flood.flooded || !sock.IsHalfFull(fd)
+		mayOpen := !flood.flooded || sock.Fill(fd) < floodFill
 		for i := range n {
 			switch l.handleDatagram(ln, f, p, i, proxyIn, mayOpen) {
 			case newFlow:

@@ -232,11 +232,11 @@ func (p *Peer) bytes() []byte { return unsafe.Slice((*byte)(unsafe.Pointer(&p.ra
 // its buffer was full.
 func Overruns(fd FD) uint32 { return memoryInfo(fd)[unix.SK_MEMINFO_DROPS] }
 
-// IsHalfFull reports whether the datagrams that wait at a listener take more than half of its buffer.
-// Linux frees the memory of those that were read in steps of up to a quarter.
-func IsHalfFull(fd FD) bool {
+// Fill returns the fraction of a listener's buffer that waiting datagrams take. It may be up to a
+// quarter too high, because Linux frees the memory of those that were read in steps.
+func Fill(fd FD) float64 {
 	info := memoryInfo(fd)
-	return info[unix.SK_MEMINFO_RMEM_ALLOC] > info[unix.SK_MEMINFO_RCVBUF]/2
+	return float64(info[unix.SK_MEMINFO_RMEM_ALLOC]) / float64(max(info[unix.SK_MEMINFO_RCVBUF], 1))
 }
 
 // ReceiveBuffer returns how much memory the datagrams that wait at a socket may take.

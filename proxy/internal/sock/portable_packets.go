@@ -180,11 +180,11 @@ func Overruns(fd FD) uint32 {
 	return s.dropped
 }
 
-// IsHalfFull reports whether the datagrams that wait at a listener take more than half of its queue.
-func IsHalfFull(fd FD) bool {
+// Fill returns the fraction of a listener's queue that waiting datagrams take.
+func Fill(fd FD) float64 {
 	s := lock(fd)
 	defer s.mu.Unlock()
-	return s.queued > listenerBuffer/2
+	return float64(s.queued) / listenerBuffer
 }
 
 // ReceiveBuffer returns flowBuffer.
