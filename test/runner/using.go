@@ -1,0 +1,96 @@
+package main
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// testsUsing returns the sorted names of the tests that mention name, directly or through other
+// declarations in the test files of their directory. It compares names and not types, so it may
+// return too many.
+func testsUsing(name string, dirs []string) ([]string, error) {
+	var tests []string
+	for _, dir := range dirs {
+		users, err := readUsers(dir)
+		if err != nil {
+			return nil, err
+		}
+		reached := []string{name}
+		for i := 0; i < len(reached); i++ {
+			for _, user := range users[reached[i]] {
+				if !slices.Contains(reached, user) {
+					reached = append(reached, user)
+				}
+			}
+			if strings.HasPrefix(reached[i], "Test") || strings.HasPrefix(reached[i], "Fuzz") {
+				tests = append(tests, reached[i])
+			}
+		}
+	}
+	slices.Sort(tests)
+	return slices.Compact(tests), nil
+}
+
+// usersByName has, for each name, the top-level declarations that mention it. The name of a method
+// begins with a dot.
+type usersByName map[string][]string
+
+func readUsers(dir string) (usersByName, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	users := usersByName{}
+	for _, entry := range entries {
+		if !strings.HasSuffix(entry.Name(), "_test.go") {
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(dir, entry.Name()), nil, parser.SkipObjectResolution)
+		if err != nil {
+			return nil, err
+		}
+		ast.Inspect(file, users.visitTopLevel)
+	}
+	return users, nil
+}
+
+func (u usersByName) visitTopLevel(node ast.Node) (descend bool) {
+	switch n := node.(type) {
+	case *ast.FuncDecl:
+		if n.Recv != nil {
+			u.add("."+n.Name.Name, n.Body)
+		} else {
+			u.add(n.Name.Name, n)
+		}
+	case *ast.ValueSpec:
+		for _, name := range n.Names {
+			u.add(name.Name, n)
+		}
+	default:
+		return true
+	}
+	return false
+}
+
+func (u usersByName) add(user string, code ast.Node) {
+	mention := func(name string) { u[name] = append(u[name], user) }
+	ast.Inspect(code, func(node ast.Node) bool {
+		switch n := node.(type) {
+		case *ast.Ident:
+			mention(n.Name)
+		case *ast.SelectorExpr:
+			mention("." + n.Sel.Name)
+			if x, ok := n.X.(*ast.Ident); ok {
+				mention(x.Name + "." + n.Sel.Name)
+			}
+			u.add(user, n.X)
+			return false
+		}
+		return true
+	})
+}
