@@ -12,7 +12,7 @@ import (
 
 // The meter has to see work that is in no process's CPU time: that of a promoted connection.
 func TestWiredCountsTheKernelsWork(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MeasuresTime)
 	rig.NeedRoot(t)
 	load, cpu, err := twoCPUs()
 	if err != nil {

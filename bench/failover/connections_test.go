@@ -25,7 +25,7 @@ func tiny(name string) scenario {
 
 // One round shows that the contenders can be set up, and that a loss would be counted.
 func TestOneRound(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	rig.NeedRoot(t)
 	for _, c := range []struct {
 		name      string
@@ -109,7 +109,7 @@ func TestConnectionsReport(t *testing.T) {
 
 // The made-up records must stay ones that the data plane installs.
 func TestTables(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MeasuresTime)
 	rig.NeedRoot(t)
 	got, err := measureTables(t.Context(), []int{2000}, 2, t.Output())
 	if err != nil {

@@ -27,7 +27,7 @@ const few, fewSeed = 20, 1908105
 // other tests, so the address may be away for longer; what must never be is never
 // allowed. All that can fail behind the nodes is among them.
 func TestFewFaults(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	rig.NeedRoot(t)
 	file := filepath.Join(t.TempDir(), "README.md")
 	if err := os.WriteFile(file, []byte("before\n"+markBegin+"old\n"+markEnd+"after\n"), 0o644); err != nil {
@@ -60,7 +60,7 @@ func TestFewFaults(t *testing.T) {
 
 // Each fault that strikes during a drain, at the old holder and at its successor in turn.
 func TestFaultsInADrain(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	rig.NeedRoot(t)
 	e := episode{number: 1}
 	for i := range kinds {
@@ -80,7 +80,7 @@ func TestFaultsInADrain(t *testing.T) {
 
 // The first three seeds find defects in 1.2.0, which README.md lists. The last has IPv6 and a power cut.
 func TestFewTopologies(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MakesLoad)
 	rig.NeedRoot(t)
 	bin, logs := rig.Bin(t), t.ArtifactDir()
 	var counted topology.Tally

@@ -18,7 +18,7 @@ import (
 // What must never be is done here by hand, and behind the back of those who count
 // on nodes: without this nobody would know that it would be noticed.
 func TestSabotageIsNoticed(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	rig.NeedRoot(t)
 	p, err := begin(rig.Bin(t), holdTime, episode{number: 1}, newTally(), t.Logf)
 	if err != nil {

@@ -96,7 +96,7 @@ func (c *cluster) served(except int) (owner int) {
 }
 
 func TestFloatingIPFollowsTheHolder(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	h := &hetzner{ip: lab.VIP.String(), locked: true}
 	p := newHetzner(t, h)
 	p.deliverByMAC()
@@ -134,7 +134,7 @@ func TestFloatingIPFollowsTheHolder(t *testing.T) {
 }
 
 func TestElasticIPWithoutVIP(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	p := newAWS(t)
 	c := start(p, true)
 	first := c.served(0)
@@ -157,7 +157,7 @@ func TestElasticIPWithoutVIP(t *testing.T) {
 
 // A take that went on after a crash could undo the successor's.
 func TestProgramEndsWithPen(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	p := newAWS(t)
 	p.program = filepath.Join(p.Dir, "slow")
 	must(t, rig.WriteProgram(p.program, []byte("#!/bin/sh\n[ $1 = take ] || exit 1\necho $$ >pid\nexec sleep 600\n")))

@@ -93,7 +93,7 @@ func (s *suite) abuse(ctx context.Context, to string, connects int64) *atomic.In
 // Thousands of strangers at the holder's port, who have no key: the holder stays, its
 // clients notice nothing, memory is bounded, and an honest node joins as ever.
 func TestAbuse(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	s := begin(t)
 	w, err := s.Watch(clients)
 	must(t, err)

@@ -184,7 +184,7 @@ func (s *suite) on(t testing.TB, n *lab.Node, line string) {
 
 // All befall one cluster, one after the other, and who holds the address stays.
 func TestMeddling(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	s := begin(t)
 	w, err := s.Watch(clients)
 	must(t, err)
@@ -315,8 +315,8 @@ func (s *suite) cpu(t testing.TB, n *lab.Node) time.Duration {
 // A node that wakes from a freeze reads what its successor has announced meanwhile. That
 // is no claim of a stranger, however often it happens.
 func TestASuccessorIsNoAddressConflict(t *testing.T) {
-	rig.Long(t)
-	s := begin(t)
+	rig.Slow(t)
+	s := begin(t, "timing vm")
 	for range pick(2, 100) {
 		holder := s.holder(t)
 		holder.Signal(syscall.SIGSTOP)

@@ -21,8 +21,8 @@ import (
 // A second address counts when all nodes have read it, and costs nobody a connection. It goes in
 // the same way.
 func TestAnotherAddressWithoutARestart(t *testing.T) {
-	rig.Long(t)
-	s := begin(t)
+	rig.Slow(t)
+	s := begin(t, "timing vm")
 	second := netip.MustParseAddr("10.0.0.50")
 	reachable := func() bool {
 		c, err := s.Connect(fmt.Sprintf("%s:%d", second, lab.Port), rig.Patience/10)

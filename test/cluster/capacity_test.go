@@ -16,7 +16,7 @@ import (
 // TestAddressesOfTwoNetworks: the addresses are with the node that can hold most of
 // them, and stay where nobody can hold more.
 func TestAddressesOfTwoNetworks(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	s := prepare(t, "timing vm", "vip 10.55.0.10/24", fmt.Sprintf("vip %s/64", lab.VIP6))
 	must(t, s.Dual())
 	for i, n := range s.Nodes {

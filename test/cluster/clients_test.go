@@ -44,7 +44,7 @@ func (s *suite) curl(t testing.TB, client, port int, more ...string) string {
 // after it. For connections in a client's name an address that the servers have as
 // their gateway moves together with that of the clients.
 func TestServersKnowTheirClientsAfterAFailover(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	const gateway, callers = "10.0.1.10", 12
 	s := prepare(t)
 	service := func(name string, port int, words ...string) []string {
@@ -54,7 +54,7 @@ func TestServersKnowTheirClientsAfterAFailover(t *testing.T) {
 		}
 		return lines
 	}
-	lines := append([]string{"vip " + gateway + "/24"}, service("heads", headsPort, "http")...)
+	lines := append([]string{"timing vm", "vip " + gateway + "/24"}, service("heads", headsPort, "http")...)
 	lines = append(lines, service("clear", clearPort, "transparent")...)
 	lines = append(lines, "service named", fmt.Sprintf("listen %d", namedPort), "resolve 1", fmt.Sprintf("server 0 address www.example.test port %d", lab.Port))
 	names := s.names(t)

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -29,11 +31,19 @@ func settable(t testing.TB) string {
 	return dir
 }
 
+// make prebuild runs this test first, so that the others find the compiled packages in the cache.
+func TestPrebuildSettableClock(t *testing.T) {
+	rig.Long(t, rig.MakesLoad)
+	if out, err := exec.Command(filepath.Join(settable(t), "pen"), "--version").CombinedOutput(); err != nil {
+		t.Errorf("without a clock file: %v\n%s", err, out)
+	}
+}
+
 // TestClockIsSet: somebody sets the clocks of nodes that run, a day ahead and a day
 // back. The address stays, what is to hold for an hour holds, what is to end ends, and
 // the next holder, whose clock is another, goes on with all that.
 func TestClockIsSet(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	bin := settable(t)
 	s := prepare(t, "no hash", "tracking 3600")
 	for _, n := range s.Nodes {
@@ -123,7 +133,7 @@ func TestClockIsSet(t *testing.T) {
 // TestChecksWhileTheClockIsSet: servers are checked as before, none is down for it, and one that
 // hangs is found.
 func TestChecksWhileTheClockIsSet(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MakesLoad)
 	bin := settable(t)
 	s := prepare(t, "health http /")
 	for _, n := range s.Nodes {

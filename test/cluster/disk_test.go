@@ -19,8 +19,8 @@ import (
 // Another node takes the address, status says why, pen goes on, and
 // follows by itself when there is room again.
 func TestDiskFull(t *testing.T) {
-	rig.Long(t)
-	s := prepare(t, "no hash")
+	rig.Slow(t)
+	s := prepare(t, "no hash", "timing vm")
 	for _, n := range s.Nodes {
 		dir := filepath.Join(n.Dir, "data")
 		must(t, os.Mkdir(dir, 0o755))

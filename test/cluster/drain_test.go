@@ -177,6 +177,7 @@ func TestDrainingNodeDoesNotAnswer(t *testing.T) {
 
 // However a drain ends early, no client hangs, and the address leaves the node.
 func TestDrainEndsEarly(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name  string
 		lines []string

@@ -64,7 +64,7 @@ func (s *suite) keeps(t testing.TB, servers map[int]string) {
 
 // The two nodes lose each other, one after the other.
 func TestPair(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	s := pair(t)
 	w, err := s.Watch(clients)
 	must(t, err)
@@ -164,7 +164,7 @@ func TestPair(t *testing.T) {
 // the price. When they find each other the one that has held it all the time keeps
 // it.
 func TestPairCutApart(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	s := pair(t)
 	holder := s.holder(t)
 	other := s.others(holder)[0]
@@ -193,8 +193,8 @@ func TestPairCutApart(t *testing.T) {
 // A change that is forced on the one that is left outlives it, and is the other's,
 // too, when that one is back: once.
 func TestPairForces(t *testing.T) {
-	rig.Long(t)
-	s := pair(t)
+	rig.Slow(t)
+	s := pair(t, "timing vm")
 	holder := s.holder(t)
 	other := s.others(holder)[0]
 	change := []string{"cluster", "force", "server", "0", "max", "77"}
@@ -241,8 +241,8 @@ func TestPairForces(t *testing.T) {
 // Where there is no router the end of a process is proof enough, and the one that is
 // left keeps the address for as long as nothing else is heard.
 func TestPairWithoutRouter(t *testing.T) {
-	rig.Long(t)
-	s := prepareOf(t, lab.Config{Nodes: 2}, "no hash")
+	rig.Slow(t)
+	s := prepareOf(t, lab.Config{Nodes: 2}, "no hash", "timing vm")
 	for _, n := range s.Nodes {
 		s.on(t, n, "ip route flush root 10.0.2.0/24")
 	}
@@ -329,8 +329,8 @@ func TestPairColdStart(t *testing.T) {
 // A third node comes to a pair that runs. It gets no vote before both of the two
 // have the longer list: with that they do not decide alone any more.
 func TestPairGrows(t *testing.T) {
-	rig.Long(t)
-	s := prepareOf(t, lab.Config{}, "no hash", "gateway 10.0.0.100")
+	rig.Slow(t)
+	s := prepareOf(t, lab.Config{}, "no hash", "gateway 10.0.0.100", "timing vm")
 	first, second, third := s.Nodes[0], s.Nodes[1], s.Nodes[2]
 	short := strings.Replace(s.Config, " "+third.Addr.String()+"\n", "\n", 1)
 	for _, n := range []*lab.Node{first, second} {

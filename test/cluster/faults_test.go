@@ -175,7 +175,7 @@ func (s *suite) comeAgain(t testing.TB, n *lab.Node, file, text string) {
 // All faults befall one cluster, one after the other: each meets what the last
 // one has left behind.
 func TestFaults(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	s := begin(t)
 	w, err := s.Watch(clients)
 	must(t, err)

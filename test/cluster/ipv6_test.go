@@ -41,7 +41,7 @@ var changes = []change{
 
 // Two addresses of two families move together, and one is as quick as the other.
 func TestTwoFamilies(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MeasuresTime)
 	s := prepare(t, "no hash", fmt.Sprintf("vip %s/64", lab.VIP6))
 	must(t, s.Dual())
 	must(t, s.Start(s.Nodes...))
@@ -67,7 +67,7 @@ func TestTwoFamilies(t *testing.T) {
 
 // A cluster that knows no IPv4 but that of the servers: peers, address and clients.
 func TestIPv6Alone(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MeasuresTime)
 	s := prepare(t)
 	must(t, s.Dual())
 	text := s.Config

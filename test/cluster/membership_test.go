@@ -143,7 +143,7 @@ func alias(t testing.TB, n *lab.Node, last string) {
 // TestPeersByReload lets a list grow and shrink, and all its addresses change,
 // while clients come and go.
 func TestPeersByReload(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	s := boxes(t, 4, "11 12 13")
 	three, four := s.Nodes[:3], s.Nodes[3]
 	must(t, s.Start(three...))
@@ -281,7 +281,7 @@ func (s *suite) refuses(t testing.TB, n *lab.Node, command string, words ...stri
 }
 
 func TestRemove(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	s := boxes(t, 3, "11 12 13")
 	must(t, s.Start(s.Nodes...))
 	s.seen(t, "11 voter, 12 voter, 13 voter", s.Nodes...)

@@ -122,6 +122,7 @@ func (s *suite) level(t testing.TB, want int) {
 }
 
 func TestRehearsal(t *testing.T) {
+	rig.Long(t, rig.WatchesClients)
 	s := begin(t)
 	holder := s.holder(t)
 	others := s.others(holder)

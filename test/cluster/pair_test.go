@@ -18,7 +18,7 @@ import (
 // A witness comes to a pair that runs: from then on the one that is left has a
 // quorum, and does not go by evidence.
 func TestPairGetsAWitness(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	s := boxes(t, 3, "11 12", "no hash", "gateway 10.0.0.100")
 	two, witness := s.Nodes[:2], s.Nodes[2]
 	must(t, s.Start(two...))
@@ -109,7 +109,7 @@ func TestPairForcesApart(t *testing.T) {
 // Fallback where there is no IPv4: the gateway is the router of the default route,
 // which has a link-local address only, and is asked by neighbour solicitations.
 func TestPairIPv6(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MeasuresTime)
 	s := prepareOf(t, lab.Config{Nodes: 2}, "no hash")
 	must(t, s.Dual())
 	text := s.Config

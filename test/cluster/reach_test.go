@@ -30,8 +30,8 @@ func TestHolderWithoutServers(t *testing.T) {
 // TestStandbyWithoutServers: a node that stands by finds out that it is cut off from the servers,
 // and does not take over where another can.
 func TestStandbyWithoutServers(t *testing.T) {
-	rig.Long(t)
-	s := begin(t)
+	rig.Slow(t)
+	s := begin(t, "timing vm")
 	first := s.holder(t)
 	cut, other := s.others(first)[0], s.others(first)[1]
 	must(t, cut.BackDown(lab.Lost))
@@ -77,7 +77,7 @@ func TestHolderWithoutClients(t *testing.T) {
 // minute.
 func TestClientsWaitASecondForServers(t *testing.T) {
 	rig.NeedRoot(t)
-	rig.Long(t)
+	rig.Long(t, rig.MeasuresTime)
 	for _, f := range []lab.BackFault{lab.Lost, lab.Unwired, lab.Switched} {
 		var waits []time.Duration
 		for range pick(1, 7) {

@@ -147,6 +147,7 @@ func (s routedSuite) killWithGuard(t *testing.T, n *lab.Node) {
 
 // The router has no BFD, so only the metric can move the traffic away from a dead holder.
 func TestARoutedAddressFollowsItsHolder(t *testing.T) {
+	t.Parallel()
 	for _, by := range []speaker{bird, frr} {
 		t.Run(by.name, func(t *testing.T) {
 			s := beginRouted(t, by, 0, "vip", "no hash")
@@ -199,6 +200,7 @@ func TestARoutedAddressFollowsItsHolder(t *testing.T) {
 }
 
 func TestTheSessionScriptFollowsTheDaemon(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		by                               speaker
 		options, four, six, shutDownFour string
@@ -266,6 +268,7 @@ func (s routedSuite) neverSplit(t *testing.T, known map[string]string, clients i
 }
 
 func TestAnycastNeverSplitsAClient(t *testing.T) {
+	t.Parallel()
 	for _, by := range []speaker{bird, frr} {
 		t.Run(by.name, func(t *testing.T) {
 			const clients = 30

@@ -29,7 +29,7 @@ func ownDisks(t *testing.T, more ...string) *suite {
 // Clients are answered as before until another node, two to three seconds later,
 // takes the address; none of them is refused or left alone before.
 func TestDiskStalls(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MeasuresTime)
 	const stall = 4 * time.Second
 	s := ownDisks(t)
 	w, err := s.Watch(clients)

@@ -21,7 +21,7 @@ import (
 // All nodes are restarted one after the other, the holder among them, while clients
 // fetch as fast as they are answered.
 func TestRollingRestart(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	s := begin(t)
 	w, err := s.Watch(clients)
 	must(t, err)
@@ -171,7 +171,7 @@ func TestFileThatDiffers(t *testing.T) {
 // Who holds the address of a new cluster first keeps it: that the others were ready
 // a moment before, or heard of it later, is no reason to reset its first clients.
 func TestFirstHolderStays(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MakesLoad)
 	s := prepare(t)
 	for range pick(10, 50) {
 		must(t, s.Start(s.Nodes...))

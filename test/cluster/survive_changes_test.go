@@ -187,7 +187,7 @@ func TestHeirLogsHowConnectionsEnd(t *testing.T) {
 }
 
 func TestPromotedConnectionOutlivesUpgrades(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	s := beginManual(t)
 	c := s.connect()
 	holder := s.holder(t)

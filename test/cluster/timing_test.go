@@ -17,7 +17,7 @@ import (
 // TestTimingWithoutARestart: node after node gets another timing, the holder first, then last. The
 // address stays, and so does a connection that stands.
 func TestTimingWithoutARestart(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MeasuresTime)
 	s := begin(t)
 	before := s.holder(t)
 	standing, err := s.Connect(fmt.Sprintf("%s:%d", lab.VIP, lab.Port), rig.Patience)

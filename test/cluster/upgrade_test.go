@@ -36,7 +36,7 @@ func (s *suite) exchange(t testing.TB, n *lab.Node, bin string) {
 // Three nodes of a released version are upgraded one by one, under load; one goes back
 // meanwhile. What is new is used only when the last one knows it.
 func TestRollingUpgrade(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	holderLast := func(s *suite, left []*lab.Node) *lab.Node {
 		holder := s.holder(s.t)
 		for _, n := range left {
@@ -258,8 +258,8 @@ func TestSavedFileRestoresBesideTheLastRelease(t *testing.T) {
 
 // A program that could not open the state would fail at each start. The running one stays.
 func TestUpgradeToAnOlderLevelIsRefused(t *testing.T) {
-	rig.Long(t)
-	s := prepare(t)
+	rig.Slow(t)
+	s := prepare(t, "timing vm")
 	n, bin := s.Nodes[0], rig.Dir(t)
 	install := func(from string) {
 		t.Helper()
@@ -306,7 +306,7 @@ func (s *suite) until(t testing.TB, line string) {
 // Three nodes that are told in the same second restart one after the other, the holder too, and the
 // address is served all the time.
 func TestUpgradeTogether(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MakesLoad)
 	s := begin(t)
 	starts := func(n *lab.Node) int { return strings.Count(s.Pen(n).Log(), "pen serves") }
 	var asked sync.WaitGroup
@@ -360,8 +360,8 @@ func TestUpgradeTogether(t *testing.T) {
 
 // A file that was good when the upgrade was asked for has a mistake when the node's turn comes.
 func TestUpgradeThatWaitsChecksAgain(t *testing.T) {
-	rig.Long(t)
-	s := begin(t)
+	rig.Slow(t)
+	s := begin(t, "timing vm")
 	others := s.others(s.holder(t))
 	n, away := others[0], others[1]
 	says := func(want string) {

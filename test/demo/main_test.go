@@ -109,7 +109,7 @@ func TestEndsByItself(t *testing.T) {
 
 // Whatever goes on, Ctrl-C ends it and nothing is left.
 func TestInterrupt(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.WatchesClients)
 	for name, at := range map[string]string{"during the start": "Three nodes", "during the fault": "is killed now", "at the end": "until Ctrl-C"} {
 		t.Run(name, func(t *testing.T) {
 			p := start(t, "-keep")

@@ -18,7 +18,7 @@ import (
 // TestAnsible runs the playbook for three nodes of a lab, then for two of them, which changes
 // nothing.
 func TestAnsible(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MakesLoad)
 	for _, program := range []string{"ansible-playbook", "setpriv"} {
 		_, err := exec.LookPath(program)
 		rig.Need(t, err == nil, program)

@@ -26,7 +26,7 @@ type engine struct {
 // TestContainers runs the image as compose.yaml says, then as kubernetes.yaml does. The networks of
 // the former are left out: each container is in the network of its node.
 func TestContainers(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MakesLoad)
 	for _, program := range []string{"podman", "crun", "catatonit"} {
 		_, err := exec.LookPath(program)
 		rig.Need(t, err == nil, program)

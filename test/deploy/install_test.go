@@ -37,6 +37,8 @@ func TestInstallFromAClone(t *testing.T) {
 	run(dir, "git", "-c", "safe.directory=*", "clone", "-q", "--depth", "1", "file://"+root, clone)
 	if testing.Short() { // saves linking them again
 		must(t, os.CopyFS(filepath.Join(clone, "bin"), os.DirFS(rig.Bin(t))))
+	} else {
+		rig.Long(t, rig.MakesLoad)
 	}
 	run(clone, "make", "-s", "install", "PREFIX="+prefix)
 	if err := os.Rename(clone, clone+".gone"); err != nil {

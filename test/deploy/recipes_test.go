@@ -189,7 +189,7 @@ func (s *site) startPostgres(bin, hba string) {
 }
 
 func TestRecipeForSurvivingSessions(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	bin := postgresBin(t)
 	s := newRecipeSite(t, "PostgreSQL sessions that survive a failure", "setpriv", bin+"/postgres", bin+"/psql")
 	s.unit = readUnit(t, "pen.service", "survive.conf")
@@ -215,7 +215,7 @@ func TestRecipeForSurvivingSessions(t *testing.T) {
 }
 
 func TestRecipeForPatroni(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MakesLoad)
 	bin := postgresBin(t)
 	s := newRecipeSite(t, "PostgreSQL with Patroni", "setpriv", bin+"/postgres", bin+"/psql")
 	s.startPostgres(bin, "host all all 10.0.1.0/24 trust")
@@ -341,6 +341,6 @@ queue_only
 }
 
 func TestRecipeForTwoActiveNodes(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MakesLoad)
 	twoActiveNodes(t, newRecipeSite(t, "Two active nodes"))
 }

@@ -45,7 +45,7 @@ const patroniTime = 3 * time.Minute
 // A client writes through the address during two switchovers and the death of the primary. No write
 // that was confirmed is lost, and each new primary gets the next ones.
 func TestRecipeForThePatroniPrimary(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MakesLoad)
 	bin := postgresBin(t)
 	s := newRecipeSite(t, "An address for the Patroni primary", "setpriv", "patroni", "etcd", "curl", bin+"/postgres", bin+"/psql")
 	s.startServer("etcd", "--data-dir", s.workDir("etcd"), "--listen-client-urls", "http://10.0.1.1:2379", "--advertise-client-urls", "http://10.0.1.1:2379")

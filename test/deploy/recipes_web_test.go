@@ -28,7 +28,7 @@ func (s *site) withCertificate() []string {
 }
 
 func TestRecipeForACME(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	s := newRecipeSite(t, "A web site with certificates from Let's Encrypt", "curl")
 	ca := rig.NewPebble(t, rig.PebbleConfig{Host: lab.ClientsRouter, Site: lab.VIP, HTTPPort: 80, TLSPort: 443, Lifetime: 90 * 86400, In: s.OnClients})
 	s.shell("install -m 0644 " + ca.CAFile + " ca.pem; touch page")
@@ -73,7 +73,7 @@ http {
 }
 
 func TestRecipeForGitea(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MakesLoad)
 	gitea, err := exec.LookPath("gitea")
 	if err != nil {
 		t.Skip("needs gitea, which .ci/peers installs where micromamba is")

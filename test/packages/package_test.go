@@ -35,10 +35,10 @@ func pack(dir, version, formats string) error {
 	return nil
 }
 
-// packages is the directory with the packages.
+// packages returns the directory with the packages, and lets the test run beside others.
 func packages(t *testing.T) string {
 	t.Helper()
-	rig.Long(t)
+	rig.Slow(t)
 	rig.NeedRoot(t)
 	made.Do(func() {
 		if made.dir = os.Getenv("PEN_PACKAGES"); made.dir != "" {
@@ -54,6 +54,7 @@ func packages(t *testing.T) string {
 		}
 	})
 	must(t, made.err)
+	t.Parallel()
 	return made.dir
 }
 

@@ -53,7 +53,7 @@ func output(t *testing.T, program string, args ...string) string {
 }
 
 func TestH2specPasses(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MeasuresTime)
 	h2spec, err := exec.LookPath("h2spec")
 	rig.Need(t, err == nil, "h2spec (.ci/peers builds it)")
 	s := newWebsite(t)
@@ -116,7 +116,7 @@ func TestCurlAndNghttpSpeakHTTP2(t *testing.T) {
 // TestChromiumSpeaksHTTP2: a page stores and fetches more files at once than a connection may have
 // streams.
 func TestChromiumSpeaksHTTP2(t *testing.T) {
-	rig.Long(t)
+	rig.Long(t, rig.MakesLoad)
 	b := newBrowser(t)
 	s := newWebsite(t)
 	b.do("POST", "/url", map[string]string{"url": "https://" + s.secure + "/"}, nil)

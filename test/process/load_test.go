@@ -29,11 +29,9 @@ func needFiles(t testing.TB, n uint64) {
 }
 
 // Idle connections first, then more clients than there are places: one pen, to
-// save time. Not parallel: it measures.
+// save time.
 func TestNineThousandConnections(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	rig.Long(t, rig.MeasuresTime)
 	needFiles(t, 18_100)
 	const places, more = 9000, 3000
 	d := place(t)

@@ -25,7 +25,7 @@ import (
 // The replies are written down, and not taken from the released cluster as it runs: a
 // passing remark of that one, after an election on a busy machine, would be demanded of ours.
 func TestClusterReplies(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	rig.NeedRoot(t)
 	bins := map[string]string{"ours": rig.Bin(t)}
 	for _, r := range rig.Releases {

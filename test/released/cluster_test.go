@@ -22,7 +22,7 @@ import (
 func TestClusterOutputIsKept(t *testing.T) { rig.EachRelease(t, testClusterOutputIsKept) }
 
 func testClusterOutputIsKept(t *testing.T, release rig.Release) {
-	rig.Long(t)
+	rig.Slow(t)
 	rig.NeedRoot(t)
 	released, ours := clusterOutput(t, release.Bin(t)), clusterOutput(t, rig.Bin(t))
 	for what, before := range released {
@@ -47,7 +47,7 @@ func clusterOutput(t *testing.T, bin string) map[string]string {
 	if err := os.Chmod(notify, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	c, err := l.NewCluster(bin, "notify "+notify, "metrics 9100")
+	c, err := l.NewCluster(bin, "notify "+notify, "metrics 9100", "timing vm")
 	if err != nil {
 		t.Fatal(err)
 	}

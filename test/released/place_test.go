@@ -30,7 +30,7 @@ type side struct {
 // the same name.
 func both(t *testing.T, r rig.Release, f func(s *side) map[string]string) (released, ours map[string]string) {
 	t.Helper()
-	rig.Long(t)
+	rig.Slow(t)
 	old, now := r.Bin(t), rig.Bin(t)
 	block, parent := rig.NewBlock(t), rig.Dir(t)
 	run := func(bin string) map[string]string {

@@ -177,6 +177,7 @@ exit
 func TestReplies(t *testing.T) { rig.EachRelease(t, testReplies) }
 
 func testReplies(t *testing.T, release rig.Release) {
+	rig.Long(t, rig.MeasuresTime) // the status page has ages in seconds
 	released, ours := both(t, release, func(s *side) map[string]string {
 		prepare(s)
 		for i := range 3 {

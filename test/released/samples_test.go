@@ -122,7 +122,7 @@ func TestSamplesOpen(t *testing.T) {
 // TestWhatIsWrittenNowOpens is the same with what the last release writes today. The earlier ones
 // are left to their samples, since each would need a build of its own.
 func TestWhatIsWrittenNowOpens(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	for _, s := range samples {
 		if s.by != rig.LastRelease {
 			continue
@@ -149,7 +149,7 @@ func (s sample) place(t *testing.T, bin string) *place {
 	l, err := lab.New(lab.Config{Nodes: s.nodes})
 	must(t, err)
 	t.Cleanup(func() { must(t, l.Close()) })
-	c, err := l.NewCluster(bin, "no hash", "gateway 10.0.0.100")
+	c, err := l.NewCluster(bin, "no hash", "gateway 10.0.0.100", "timing vm")
 	must(t, err)
 	p := &place{Lab: l, t: t, c: c, bin: bin}
 	if s.nodes == 1 { // it has the address that clients know by itself

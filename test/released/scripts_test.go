@@ -49,7 +49,7 @@ func TestScriptsOfTheFirstRelease(t *testing.T) {
 // A standalone node is taken over by ours without a restart, if its release could do that at all.
 // The other way it says why not, and goes on.
 func TestUpgradeOfAStandaloneNode(t *testing.T) {
-	rig.Long(t)
+	rig.Slow(t)
 	for _, c := range []struct {
 		name     string
 		from, to string

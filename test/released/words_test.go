@@ -105,7 +105,7 @@ var asked = []string{
 func TestEveryWordIsAccepted(t *testing.T) { rig.EachRelease(t, testEveryWordIsAccepted) }
 
 func testEveryWordIsAccepted(t *testing.T, release rig.Release) {
-	rig.Long(t)
+	rig.Slow(t)
 	rig.NeedRoot(t)
 	l, err := lab.New(lab.Config{Nodes: 1, Servers: 1}) // some words want a real interface
 	if err != nil {

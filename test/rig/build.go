@@ -93,10 +93,24 @@ func Main(m *testing.M) int {
 	return code
 }
 
-// Long skips a test that takes long, or all of the machine, in a short run of the tests.
-func Long(t testing.TB) {
+// A Reason says why a test needs the machine to itself.
+type Reason string
+
+// The reasons. A test that watches clients forgives a lost connect when the machine was late, so
+// beside other tests it would detect less.
+const (
+	MeasuresTime   Reason = "measures time"
+	WatchesClients Reason = "watches clients"
+	MakesLoad      Reason = "makes load"
+)
+
+// Long marks a test that runs alone, and skips it in a short run. The scripts in .ci find the call
+// in the source, so it must be in a test file.
+func Long(t testing.TB, why Reason) {
 	t.Helper()
-	Slow(t)
+	if testing.Short() {
+		t.Skipf("%s: left out by go test -short", why)
+	}
 	longTests.Store(t.Name(), true)
 }
 
