@@ -11,7 +11,7 @@ export PREFIX DESTDIR
 override GOFLAGS := $(filter-out -trimpath,$(or $(GOFLAGS),$(shell go env GOFLAGS 2>/dev/null))) -trimpath
 export GOFLAGS
 
-.PHONY: build install uninstall demo try test test-root test-long race simulations portable trials lint vet peers fuzz bench chaos chaos-topologies simulate soak imports clean
+.PHONY: build install uninstall demo try test test-root test-long lint vet peers fuzz bench chaos chaos-topologies simulate soak imports parity clean
 
 build: ## the commands, in bin: static, stripped, reproducible
 	go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ ./cmd/...
@@ -42,24 +42,44 @@ test-root: peers ## the second tier: also what needs root or other programs; not
 	PEN_TIER=root EXCEPT='$(EXCEPT)' .ci/with-programs .ci/short
 
 test-long: export PEN_TIER = long
-test-long: peers lint race simulations portable trials ## the third tier: all that must hold before a change is merged
+test-long: peers lint prebuild simulations race packaging portable nocgo realtime labs alone ## the third tier: all that must hold before a change is merged
 
-# The packages whose tests have leases or timeouts in real time run one at a time.
+# The stages of test-long and .ci/run. Only tests in .ci/reruns run again after a failure.
+.PHONY: prebuild simulations race packaging portable nocgo realtime labs alone
 REAL_TIME = ^pen/(bench/failover|cluster|vip|proxy$$|proxy/direct|internal/daemon|internal/health)
-RERUN_LISTED = .ci/with-programs .ci/rerun-listed -vet=off -timeout 30m
+SIMULATED = ./cluster ./cluster/internal/transport ./state
+COMPILE_TESTS = go list -test -export -f '{{""}}'
 
-race: ## the packages of the program in full, under the race detector (needs a C compiler); only tests in .ci/reruns run again
-	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -Ev '^pen/test/|$(REAL_TIME)')" $(RERUN_LISTED) -race -parallel 4
-	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -E '$(REAL_TIME)')" $(RERUN_LISTED) -race -p 1 -parallel 4
+prebuild: ## compiles all that the later stages need, so that no compiler disturbs a lease
+	$(COMPILE_TESTS) ./cmd/... ./test/...
+	$(COMPILE_TESTS) -tags portable ./proxy
+	CGO_ENABLED=1 $(COMPILE_TESTS) -race $$(go list ./... | grep -v '^pen/test/')
+	PACKAGES='./test/released ./test/cluster' .ci/rerun-listed -run '^TestPrebuild'
+	go run $(NFPM) --version >/dev/null
 
 simulations: ## what skips under the race detector, in full: clusters in virtual time, a million clients
-	go test -vet=off -p 1 -parallel 8 ./cluster ./cluster/internal/transport ./state
+	tests=$$(go run ./test/runner using racedetector $(SIMULATED)) && PACKAGES='$(SIMULATED)' .ci/rerun-listed -parallel 8 -run "$$tests"
+
+race: ## the packages of the program in full, under the race detector (needs a C compiler); not those of realtime
+	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -Ev '^pen/test/|$(REAL_TIME)')" .ci/with-programs .ci/rerun-listed -race -parallel 4
+
+realtime: ## the same for the packages whose tests have leases or timeouts in real time, one at a time
+	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -E '$(REAL_TIME)')" .ci/with-programs .ci/rerun-listed -race -p 1 -parallel 4
+
+packaging: ## the deb, rpm and apk, and their installation under systemd
+	PACKAGES=./test/packages .ci/rerun-listed -parallel 3
 
 portable: ## the proxy on the sockets that other systems use
-	go test -short -tags portable -vet=off -parallel 8 ./proxy
+	PACKAGES=./proxy .ci/rerun-listed -short -tags portable -parallel 8
 
-trials: ## the tests of whole programs in full, rerun as in race; the programs are those that are shipped
-	PACKAGES=./test/... $(RERUN_LISTED) -p 1
+nocgo: ## what changes users or capabilities, as it is shipped: the race detector needs cgo, which does both differently
+	PACKAGES='$(addprefix ./internal/,node/privileges node/runas node/notify node/preflight host/program)' .ci/rerun-listed -short
+
+labs: ## the tests of whole programs that can share the machine
+	.ci/with-programs .ci/trials labs
+
+alone: ## the other tests of whole programs
+	.ci/with-programs .ci/trials alone
 
 .PHONY: audit
 audit: ## known vulnerabilities and licences of what the programs are made of; needs the network, and says so
@@ -100,6 +120,9 @@ soak: ## HTTP through servers that misbehave: SEEDS seeds from SEED on (0: any),
 
 imports: ## imported files beside haproxy: SEEDS seeds from SEED on (0: any)
 	go test -vet=off -count=1 -timeout 0 -v ./test/imported -run Haproxy -seed $(SEED) -seeds $(SEEDS)
+
+parity: ## plain TCP and UDP beside nginx: SEEDS seeds from SEED on (0: any) (root)
+	go test -vet=off -count=1 -timeout 0 -v ./test/parity -seed $(SEED) -seeds $(SEEDS)
 
 clean:
 	rm -rf bin
