@@ -81,7 +81,7 @@ func (p *Proxy) ListeningPorts() (all []inet.Flow) {
 }
 
 // ConnsLeft returns how many clients this process serves: connections and UDP flows, except those
-// that a standby would serve too.
+// that a standby would serve too, or that go on at the next holder.
 func (p *Proxy) ConnsLeft() (n int) {
 	for _, c := range p.engine.census() {
 		if !c.stream {

@@ -276,6 +276,47 @@ func TestFlowsOfADrainingNode(t *testing.T) {
 	}
 }
 
+func TestOneWayFlowsDoNotDrain(t *testing.T) {
+	needNativeSockets(t)
+	for name, c := range map[string]struct {
+		listen                 string
+		datagrams, left, flows int
+		answered               bool
+	}{
+		"one-way":          {"127.0.0.2:0", 11, 0, 0, false},
+		"repeated request": {"127.0.0.2:0", 10, 1, 1, false},
+		"answered once":    {"127.0.0.2:0", 20, 1, 1, true},
+		"own address":      {"127.0.0.1:0", 20, 1, 0, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server, err := net.ListenPacket("udp", "127.0.0.3:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer server.Close()
+			server.SetDeadline(time.Now().Add(hangs))
+			s := newUDP(t, Options{Virtual: []netip.Addr{local4}}, 0, server.LocalAddr().String())
+			s.listen(c.listen)
+			client := s.call()
+			for i := range c.datagrams {
+				client.say("line")
+				_, from, err := server.ReadFrom(make([]byte, 16))
+				if err != nil {
+					t.Fatal(err)
+				}
+				if c.answered && i == 0 {
+					server.WriteTo([]byte("ok"), from)
+					client.hear(hangs)
+				}
+			}
+			s.SetMode(Draining)
+			if left, flows := s.ConnsLeft(), len(s.Flows()); left != c.left || flows != c.flows {
+				t.Errorf("%d left and %d to forward, want %d and %d", left, flows, c.left, c.flows)
+			}
+		})
+	}
+}
+
 // startUDPPeerServer answers each datagram with its sender's address.
 func startUDPPeerServer(t testing.TB, at string) string {
 	c, err := net.ListenPacket("udp", at)

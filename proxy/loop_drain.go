@@ -30,7 +30,7 @@ func (e *engine) census() []connUse { return slices.Concat(awaitLoops(e, (*loop)
 func (l *loop) census() []connUse {
 	all := make([]connUse, 0, l.conns.used)
 	l.conns.all(func(c *conn) {
-		if c.phase == phasePromoted || l.isPublished(c) {
+		if c.phase == phasePromoted || l.isPublished(c) || l.startsAnew(c) {
 			return // the next holder counts it
 		}
 		if c.half[clientSide].is(isIdler | inAnyMode) {
@@ -43,6 +43,21 @@ func (l *loop) census() []connUse {
 		all = append(all, use)
 	})
 	return all
+}
+
+// oneWayAfter is how many datagrams must follow a client's first, without any reply, for its flow to
+// count as one-way. A client that waits for a slow reply repeats its request less often.
+const oneWayAfter = 10
+
+// startsAnew reports whether c is a one-way flow, such as syslog, for which the next holder opens a
+// flow of its own. It would never become idle, and so keep a drain going. It is left open, for the
+// datagrams that still arrive here.
+func (l *loop) startsAnew(c *conn) bool {
+	if c.phase != phaseFlow {
+		return false
+	}
+	fl := l.flows.at(c.index)
+	return !fl.answered && fl.followUps == oneWayAfter && l.engine.sources.isVirtual(fl.clientSide().Local.Addr())
 }
 
 // askToReconnect is one step of runDrainSweep.
@@ -79,7 +94,7 @@ func (l *loop) askToReconnect(c *conn) {
 }
 
 // udpFlows returns the sides of UDP flows whose datagrams arrive at the holder of the addresses,
-// except those of flows that the next holder inherits.
+// except those of flows that the next holder inherits or starts anew.
 func (e *engine) udpFlows() []inet.Flow {
 	if e.flowCount.Load() == 0 {
 		return nil
@@ -87,7 +102,7 @@ func (e *engine) udpFlows() []inet.Flow {
 	return slices.Concat(awaitLoops(e, func(l *loop) (all []inet.Flow) {
 		for _, index := range l.flows.table {
 			c := l.conns.at(index)
-			if l.isPublished(c) {
+			if l.isPublished(c) || l.startsAnew(c) {
 				continue
 			}
 			if client := l.flows.at(index).clientSide(); e.sources.isVirtual(client.Local.Addr()) {

@@ -28,6 +28,7 @@ type flow struct {
 	client      *clientFlows
 	links       [2]flowLinks
 	singleReads uint8  // datagrams taken one by one, see receive
+	followUps   uint8  // datagrams of the client after its first, counted up to oneWayAfter
 	answered    bool   // the server has sent something
 	twoWay      bool   // and the client has sent something after that
 	replied     bool   // the server has sent something after the client's last datagram
@@ -133,7 +134,7 @@ func (fs *flows) remove(index int32) {
 func (fs *flows) touch(index int32) {
 	fl := fs.at(index)
 	cf := fl.client
-	fl.replied = false
+	fl.replied, fl.followUps = false, min(fl.followUps+1, oneWayAfter)
 	if prove := fl.answered && !fl.twoWay; prove || fl.list().newest != index {
 		fs.unlink(fl.list(), byUse, index)
 		fl.twoWay = fl.twoWay || prove
