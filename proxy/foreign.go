@@ -13,6 +13,7 @@ import (
 
 	"pen/internal/base/inet"
 	"pen/proxy/internal/backend"
+	"pen/state"
 )
 
 // The connections that a draining node still serves are foreign to the holder. They count towards
@@ -136,10 +137,11 @@ func parseUsage(b []byte) (u usage, err error) {
 
 // foreignConns are the connections of draining nodes.
 type foreignConns struct {
-	mu      sync.Mutex
-	usage   map[string]usage // by node
-	counted map[foreignCounter]int
-	flows   map[foreignFlow]bool
+	mu       sync.Mutex
+	usage    map[string]usage // by node
+	counted  map[foreignCounter]int
+	flows    map[foreignFlow]bool
+	udpPorts map[uint16]int // entries of flows, by local port
 }
 
 // foreignCounter names a counter: that of a server, of a client, or else of the service.
@@ -148,6 +150,7 @@ type foreignCounter struct {
 	server   *backend.Server
 	clients  *clientCounts
 	client   netip.Addr
+	udp      bool // the service's are flows
 }
 
 type foreignFlow struct {
@@ -156,8 +159,9 @@ type foreignFlow struct {
 }
 
 // SetForeign counts the connections of another node, as its Usage has returned them, like this
-// node's own: in all limits, in the choice of the least used server, and in the statistics. They
-// replace that node's earlier ones; nil removes them. On an error nothing changes.
+// node's own: in all limits but a UDP service's conn_max, in the choice of the least used server,
+// and in the statistics. They replace that node's earlier ones; nil removes them. On an error
+// nothing changes.
 func (p *Proxy) SetForeign(node string, encoded []byte) error {
 	var u usage
 	if encoded != nil {
@@ -202,7 +206,7 @@ func (p *Proxy) countForeign() {
 }
 
 func (s *serviceUsage) addTo(counters map[foreignCounter]int, f *frontend) {
-	counters[foreignCounter{frontend: f}] += int(s.Conns)
+	counters[foreignCounter{frontend: f, udp: f.settings.Load().Protocol == state.UDP}] += int(s.Conns)
 	for _, server := range s.Servers {
 		if v := f.backend.ServerAt(server.Index, server.Address); v != nil {
 			counters[foreignCounter{frontend: f, server: v}] += int(server.Conns)
@@ -222,6 +226,9 @@ func (p *Proxy) addForeign(to foreignCounter, n int) {
 		f.backend.AddForeign(to.server, n)
 	case to.clients != nil:
 		to.clients.Adjust(inet.Canonical(to.client), n, time.Since(origin)+time.Hour)
+	case to.udp:
+		// A full service evicts a flow for each new one, and cannot evict those of another node.
+		f.foreign.Add(int64(n))
 	default:
 		f.foreign.Add(int64(n))
 		if f.conns.Add(int64(n)); n < 0 {
@@ -240,7 +247,7 @@ func (p *Proxy) AvoidFlows(node string, add, remove []inet.Flow) {
 	p.foreign.mu.Lock()
 	defer p.foreign.mu.Unlock()
 	if p.foreign.flows == nil {
-		p.foreign.flows = map[foreignFlow]bool{}
+		p.foreign.flows, p.foreign.udpPorts = map[foreignFlow]bool{}, map[uint16]int{}
 	}
 	for _, f := range add {
 		if listening[inet.Flow{Local: f.Local, UDP: f.UDP}] {
@@ -249,15 +256,26 @@ func (p *Proxy) AvoidFlows(node string, add, remove []inet.Flow) {
 		if key := (foreignFlow{node, f}); !p.foreign.flows[key] {
 			p.foreign.flows[key] = true
 			p.engine.sharedPorts.Hold(f)
+			p.foreign.countPort(f, 1)
 		}
 	}
 	for _, f := range remove {
 		if key := (foreignFlow{node, f}); p.foreign.flows[key] {
 			delete(p.foreign.flows, key)
 			p.engine.sharedPorts.Release(f)
+			p.foreign.countPort(f, -1)
 		}
 	}
 	if len(p.foreign.flows) == 0 {
-		p.foreign.flows = nil // maps do not shrink
+		p.foreign.flows, p.foreign.udpPorts = nil, nil // maps do not shrink
+	}
+	p.engine.sources.foreignUDPPorts.Store(int64(len(p.foreign.udpPorts)))
+}
+
+func (c *foreignConns) countPort(f inet.Flow, n int) {
+	if port := f.Local.Port(); f.UDP {
+		if c.udpPorts[port] += n; c.udpPorts[port] == 0 {
+			delete(c.udpPorts, port)
+		}
 	}
 }

@@ -64,6 +64,19 @@ func TestForeignConnectionsFillAService(t *testing.T) {
 	exchange(t, c, "my turn")
 }
 
+func TestForeignFlowsDoNotFillAService(t *testing.T) {
+	s := newUDP(t, Options{}, 0, startUDPPeerServer(t, "127.0.0.3:0"))
+	s.set(state.OptConnMax, state.Int(500))
+	if err := s.SetForeign("other", []byte(`{"default":{"conns":500}}`)); err != nil {
+		t.Fatal(err)
+	}
+	defer s.SetForeign("other", nil)
+	s.call().seenAs()
+	if st := s.Stats(""); st.Used != 501 || st.Foreign != 500 {
+		t.Errorf("%d flows, %d of them foreign; want 501 and 500", st.Used, st.Foreign)
+	}
+}
+
 func TestForeignConnectionsCountForTheirClient(t *testing.T) {
 	holder, _, _ := holderAndDraining(t, state.Set{Option: state.OptClientConnMax, Value: state.Int(2)})
 	at := holder.Address("")

@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"pen/proxy/internal/backend"
+	"pen/proxy/internal/localports"
 	"pen/proxy/internal/sock"
 	"pen/state"
 )
@@ -13,10 +14,19 @@ import (
 // virtual address.
 func (l *loop) dialPlanFor(c *conn, v *backend.Server, settings *state.Settings) dialPlan {
 	p := dialPlan{server: v, to: v.Addr(), source: settings.Source, udp: c.phase == phaseFlow, survives: settings.Survive}
-	if p.survives && c.isPlainRelay() && !c.stays() {
+	if p.survives && c.isPlainRelay() && !c.stays() && (!p.udp || l.hasVirtualPorts()) {
 		p.source = l.engine.sources.survivalSource(settings, v)
 	}
 	return p
+}
+
+// hasVirtualPorts reports whether a new flow will easily find a port on a virtual address. maxFlows
+// keeps a share of the ports free, but the flows of draining nodes come on top. Once they have taken
+// half of that share, a search would soon stall the loop. The machine's own address still has it.
+func (l *loop) hasVirtualPorts() bool {
+	e := l.engine
+	ports, foreign := int64(e.localPorts.Current(l.now).Count), e.sources.foreignUDPPorts.Load()
+	return foreign == 0 || ports == 0 || ports-foreign-e.flowCount.Load() >= ports/localports.ReservedShare/2
 }
 
 // connectFrom connects c to v from the source address or, with transparent, from the client's. If

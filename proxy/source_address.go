@@ -24,6 +24,8 @@ type sources struct {
 
 	onNodes  atomic.Pointer[map[netip.Addr]bool] // see Proxy.SetOnNodes; nil: none
 	unshared atomic.Pointer[[]netip.Prefix]      // likewise
+
+	foreignUDPPorts atomic.Int64 // how many local ports the flows of draining nodes have
 }
 
 // sourceTable is immutable.

@@ -175,3 +175,25 @@ func TestNodesBeginWithDifferentPorts(t *testing.T) {
 		t.Errorf("all nodes begin with %v", first)
 	}
 }
+
+func TestFlowsAreServedWhileADrainingNodeHasThePorts(t *testing.T) {
+	needNativeSockets(t)
+	if !inOwnNetwork(t) {
+		return
+	}
+	fewPorts(t, "40000 40015")
+	server := startUDPPeerServer(t, "127.0.0.3:9000")
+	s := newUDP(t, Options{Virtual: []netip.Addr{local4}}, 0, server)
+	s.listen("127.0.0.2:53")
+	s.apply(state.SetLevel{Level: state.NewestLevel})
+	s.set(state.OptSurvive, state.Bool(true))
+	taken := allPortsBut(0, server, true)
+	s.AvoidFlows("other", taken, nil)
+	if got := s.call().seenAs().Addr().String(); got != "127.0.0.1" {
+		t.Errorf("the server sees %v, want the machine's own address", got)
+	}
+	s.AvoidFlows("other", nil, taken[4:])
+	if got := s.call().seenAs().Addr(); got != local4 {
+		t.Errorf("with free ports the server sees %v, want %v", got, local4)
+	}
+}

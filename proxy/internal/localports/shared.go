@@ -39,7 +39,7 @@ func (s *Shared) lock(f inet.Flow) *heldPorts {
 }
 
 const (
-	// BlockSize is how many ports Restrict reserves for each address and protocol.
+	// BlockSize is how many ports Restrict reserves at most for each address and protocol.
 	BlockSize = 512
 
 	// sharedTries is how many ports Connect tries. With nine in ten in use, 1 of 1,000 connects fails.
@@ -105,9 +105,13 @@ func (s *Shared) Restrict(r *Range, from []inet.Flow, except []uint16) {
 		blocks = maps.Clone(*old)
 	}
 	for _, f := range from {
+		available := len(r.all)
+		if f.UDP {
+			available /= ReservedShare // flows may have all the rest, and the successor needs some
+		}
 		// From the end, where Connect seldom gets, so that few ports are in use or in TIME_WAIT.
 		for _, port := range slices.Backward(r.all) {
-			if len(blocks[f]) >= min(BlockSize, len(r.all)/4) {
+			if len(blocks[f]) >= min(BlockSize, available/4) {
 				break
 			}
 			if !s.isHeld(withPort(f, port), true) && !slices.Contains(except, port) && !slices.Contains(blocks[f], port) {
