@@ -118,7 +118,7 @@ func (n *Node) doAsLeader(ctx context.Context, c *raftCore, q forwardedRequest) 
 		return errNotLeading
 	}
 	if q.Transfer {
-		return n.Transfers.transferLeadership(ctx, c, transferPlan{to: q.To})
+		return n.Transfers.transferLeadership(ctx, c, transferPlan{to: q.To, ifPrepared: q.IfPrepared})
 	}
 	who, err := ident.Parse(q.To)
 	if err != nil {

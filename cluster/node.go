@@ -50,8 +50,9 @@ type Config struct {
 	// goroutines; nil: nothing is answered.
 	AnswerQuery func(ctx context.Context, what string) ([]byte, error)
 	// BeforeTransfer is called before this node transfers the leadership; the successor will have
-	// whatever it proposes. It must return quickly, and may be nil.
-	BeforeTransfer func(ctx context.Context, successor ID)
+	// whatever it proposes. It must return quickly, and may be nil. An error means that this attempt
+	// would reset connections that another might keep, see Node.TransferIfPrepared.
+	BeforeTransfer func(ctx context.Context, successor ID) error
 	// AfterTransfer is called once for each BeforeTransfer, when the transfer has succeeded, failed
 	// or been called off. It must not block, and may be nil.
 	AfterTransfer func()

@@ -40,7 +40,7 @@ type testCluster struct {
 	preempt        time.Duration
 	log            *slog.Logger // of all nodes, if set
 	answer         func(context.Context, string) ([]byte, error)
-	beforeTransfer func(context.Context, *Node)                       // what a node does before it transfers the address, if set
+	beforeTransfer func(context.Context, *Node) error                 // what a node does before it transfers the address, if set
 	opened         func(i int, n *Node)                               // sees each node before it runs, if set
 	between        func(i int, s transport.Streams) transport.Streams // what goes between the nodes and the network, if set
 }
@@ -122,7 +122,7 @@ func (c *testCluster) start(i int) *testNode {
 	}
 	var n *Node
 	if c.beforeTransfer != nil {
-		cfg.BeforeTransfer = func(ctx context.Context, _ ID) { c.beforeTransfer(ctx, n) }
+		cfg.BeforeTransfer = func(ctx context.Context, _ ID) error { return c.beforeTransfer(ctx, n) }
 	}
 	n, err := Open(cfg)
 	if err != nil {
@@ -457,10 +457,11 @@ func TestProposalsBeforeATransferReachTheSuccessor(t *testing.T) {
 	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		var said atomic.Int64
-		c.beforeTransfer = func(ctx context.Context, n *Node) {
+		c.beforeTransfer = func(ctx context.Context, n *Node) error {
 			if _, err := n.Propose(ctx, permit(int(said.Add(1)))); err != nil {
 				t.Error(err)
 			}
+			return nil
 		}
 		from := c.form()
 		c.allEligible(from)
@@ -471,6 +472,27 @@ func TestProposalsBeforeATransferReachTheSuccessor(t *testing.T) {
 		await(t, "the successor to lead", 5*time.Second, func() bool { l := c.nodes[successor].Lease(); return l.Valid && l.CaughtUp })
 		if got := len(entries(c.nodes[successor])); got != int(said.Load()) || got == 0 {
 			t.Errorf("the successor knows %d of %d changes", got, said.Load())
+		}
+	})
+}
+
+func TestUnpreparedTransferIsRefusedOnlyOnRequest(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.beforeTransfer = func(context.Context, *Node) error { return errors.New("too slow") }
+		from := c.form()
+		c.allEligible(from)
+		to, term := fmt.Sprint("lb", (from+1)%3), c.nodes[from].Lease().Term
+		for _, n := range c.nodes {
+			if err := n.TransferIfPrepared(t.Context(), to); err == nil || !strings.HasSuffix(err.Error(), "cluster transfer NODE force") {
+				t.Errorf("got %v, want a refusal that names the way on", err)
+			}
+		}
+		if l := c.nodes[from].Lease(); !l.Valid || l.Term != term {
+			t.Errorf("the lease is %+v, want that of term %d", l, term)
+		}
+		if err := c.nodes[from].Transfer(t.Context(), to); err != nil {
+			t.Error(err)
 		}
 	})
 }

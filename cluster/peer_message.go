@@ -33,6 +33,8 @@ type forwardedRequest struct {
 	To       string `json:"to,omitempty"`
 	By       string `json:"by,omitempty"`
 	Force    bool   `json:"force,omitempty"`
+
+	IfPrepared bool `json:"if_prepared,omitempty"` // see Node.TransferIfPrepared
 }
 
 // forwardedResult is the leader's reply to a forwardedRequest.

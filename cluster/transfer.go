@@ -35,10 +35,10 @@ type Transfers struct {
 	peerList *atomic.Pointer[peerList]
 	replica  *replica
 	timeout  *heartbeatTimeout
-	running  context.Context           // ends with Node.Run
-	before   func(context.Context, ID) // Config.BeforeTransfer
-	after    func()                    // Config.AfterTransfer
-	label    func(id string) string    // names a member in messages
+	running  context.Context                 // ends with Node.Run
+	before   func(context.Context, ID) error // Config.BeforeTransfer
+	after    func()                          // Config.AfterTransfer
+	label    func(id string) string          // names a member in messages
 	log      *slog.Logger
 
 	pairEvidence func() PeerEvidence // Fallback.PeerEvidence
@@ -58,8 +58,18 @@ type Transfers struct {
 //
 // It may be called on any node. If there is no leader, it waits up to two seconds for one.
 func (n *Node) Transfer(ctx context.Context, to string) error {
+	return n.transfer(ctx, to, forwardedRequest{Transfer: true})
+}
+
+// TransferIfPrepared is Transfer, but fails and moves nothing if the leader's Config.BeforeTransfer
+// fails. A leader older than 1.4.0 transfers anyway.
+func (n *Node) TransferIfPrepared(ctx context.Context, to string) error {
+	return n.transfer(ctx, to, forwardedRequest{Transfer: true, IfPrepared: true})
+}
+
+func (n *Node) transfer(ctx context.Context, to string, q forwardedRequest) error {
 	if to == "" {
-		if err := n.runOnLeader(ctx, forwardedRequest{Transfer: true}); err != nil {
+		if err := n.runOnLeader(ctx, q); err != nil {
 			return fmt.Errorf("transfer: %w", err)
 		}
 		return nil
@@ -68,7 +78,8 @@ func (n *Node) Transfer(ctx context.Context, to string) error {
 	if err != nil {
 		return fmt.Errorf("transfer: %w", err)
 	}
-	if err := n.runOnLeader(ctx, forwardedRequest{Transfer: true, To: m.ID.String()}); err != nil {
+	q.To = m.ID.String()
+	if err := n.runOnLeader(ctx, q); err != nil {
 		return fmt.Errorf("transfer to %s: %w", m.label(), err)
 	}
 	return nil
@@ -99,14 +110,28 @@ func (t *Transfers) transferLeadership(ctx context.Context, c *raftCore, plan tr
 			return err
 		}
 	}
-	if t.before != nil {
-		t.before(ctx, parseID(plan.to))
-	}
 	if t.after != nil {
 		defer t.after()
 	}
-	if err := t.runTransfer(ctx, c, plan); err != nil {
+	if err = t.prepare(ctx, plan); err == nil {
+		err = t.runTransfer(ctx, c, plan)
+	}
+	if err != nil {
 		return explainTransferError(err, c.peers.connected(plan.to))
+	}
+	return nil
+}
+
+// prepare calls Config.BeforeTransfer, and returns an error if the transfer must not go on.
+func (t *Transfers) prepare(ctx context.Context, plan transferPlan) error {
+	if t.before == nil {
+		return nil
+	}
+	switch err := t.before(ctx, parseID(plan.to)); {
+	case err != nil && plan.ifPrepared:
+		return fmt.Errorf("nothing was moved: %w; try again, or move and reset them with: cluster transfer NODE force", err)
+	case err != nil:
+		t.log.Warn("the move will reset this node's connections", "to", t.label(plan.to), "why", err)
 	}
 	return nil
 }
@@ -159,6 +184,8 @@ type transferPlan struct {
 	detour bool
 	// anyCapacity means that the successor may be able to hold fewer addresses than this node.
 	anyCapacity bool
+	// ifPrepared means that an error of Config.BeforeTransfer ends the transfer.
+	ifPrepared bool
 	// raftBlocked means that the local raft waits for its disk, and can take no part.
 	raftBlocked bool
 	// needless is asked last before the lease ends, and may call the transfer off; it may be nil.

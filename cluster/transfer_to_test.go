@@ -106,9 +106,10 @@ func TestTransferIsCalledOffWhenTheLeaderBecomesEligible(t *testing.T) {
 	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		var begun atomic.Int32
-		c.beforeTransfer = func(_ context.Context, n *Node) {
+		c.beforeTransfer = func(_ context.Context, n *Node) error {
 			begun.Add(1)
 			n.Self.SetEligible(true, "")
+			return nil
 		}
 		for i := range 3 {
 			c.start(i)

@@ -18,7 +18,7 @@ func clusterArgsCheck(s *Statement, what string) *Error {
 	if len(s.Args) < 3 {
 		return nil
 	}
-	how, allowed := s.Args[2].Text, map[string]string{"backup": "clients", "drain": "check", "rehearse": "check", "remove": "force", "restore": "force", "revert": "check"}[what]
+	how, allowed := s.Args[2].Text, map[string]string{"backup": "clients", "drain": "check", "rehearse": "check", "remove": "force", "restore": "force", "revert": "check", "transfer": "force"}[what]
 	switch {
 	case allowed == "":
 		return &Error{Pos: s.at(2), What: fmt.Sprintf("unexpected argument %q for cluster %s", how, what), Want: "the end of the line"}
@@ -40,7 +40,7 @@ var clusterKeyword = Keyword{
 	details: []string{
 		"cluster json: the status as JSON",
 		"cluster digest: checksums of the replicated state, to compare nodes",
-		"cluster transfer: move the addresses to NODE, or to the best standby",
+		"cluster transfer: move the addresses to NODE, or to the best standby; with force, even if NODE is too slow to keep the connections",
 		"cluster drain: NODE holds no address until undrain; with check, only say whether NODE can be switched off",
 		"cluster close: reset the connections that NODE still serves after a planned move",
 		"cluster remove: take NODE out of the cluster; with force, even if no majority remains",

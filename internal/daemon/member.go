@@ -146,11 +146,13 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 	c := cluster.Config{
 		Name: local.Cluster, Key: key, OldKey: old, Self: m.self.Addr, Node: d.host.name(), Dir: local.DataDir, Peers: peersOf(local.Peers),
 		HeartbeatTimeout: local.Timing(), Preempt: local.Preempt, Version: d.version, Digest: digest(plan.View, local), Log: d.log,
-		AnswerQuery:    func(ctx context.Context, what string) ([]byte, error) { return m.answerQuery(ctx, what, d.commands) },
-		BeforeTransfer: func(ctx context.Context, successor cluster.ID) { m.beforeTransfer(ctx, successor, d.commands) },
-		AfterTransfer:  m.afterTransfer,
-		Network:        d.host.Cluster,
-		Unreplicated:   func() state.Command { return d.proxy.UnreplicatedAffinity() },
+		AnswerQuery: func(ctx context.Context, what string) ([]byte, error) { return m.answerQuery(ctx, what, d.commands) },
+		BeforeTransfer: func(ctx context.Context, successor cluster.ID) error {
+			return m.beforeTransfer(ctx, successor, d.commands)
+		},
+		AfterTransfer: m.afterTransfer,
+		Network:       d.host.Cluster,
+		Unreplicated:  func() state.Command { return d.proxy.UnreplicatedAffinity() },
 	}
 	if local.Notify != "" {
 		m.notify = notify.New(local.Notify, local.Cluster, c.Node, d.log)
@@ -165,10 +167,10 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 }
 
 // beforeTransfer gives the successor what it needs to take the addresses over.
-func (m *member) beforeTransfer(ctx context.Context, successor cluster.ID, h *commands.Handler) {
+func (m *member) beforeTransfer(ctx context.Context, successor cluster.ID, h *commands.Handler) error {
 	h.Flush(ctx)
 	m.survival.BeforeTransfer(ctx, successor) // first, so that no connection is promoted off the drain's list
-	m.drains.Prepare(ctx, successor)
+	return m.drains.Prepare(ctx, successor)
 }
 
 // afterTransfer undoes beforeTransfer if this node still leads, or has lost its term meanwhile.

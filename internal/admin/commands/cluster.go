@@ -18,8 +18,13 @@ func (h *Handler) finishClusterCommand(r request, err error) error {
 	return nil
 }
 
+// transfer is `cluster transfer [NODE [force]]`.
 func (h *Handler) transfer(ctx context.Context, r request) error {
-	return h.finishClusterCommand(r, h.explainAlone(h.node.Transfer(ctx, r.arg(0))))
+	transfer := h.node.TransferIfPrepared
+	if r.arg(1) == "force" {
+		transfer = h.node.Transfer
+	}
+	return h.finishClusterCommand(r, h.explainAlone(transfer(ctx, r.arg(0))))
 }
 
 func (h *Handler) drain(ctx context.Context, r request) error {

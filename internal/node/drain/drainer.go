@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -68,24 +69,26 @@ func (d *Drainer) Run(ctx context.Context) {
 
 // Prepare is called before this node's lease ends for a transfer. It has the successor forward the
 // packets of this node's connections, and of the nodes that still drain. If that fails, the move
-// resets them.
-func (d *Drainer) Prepare(ctx context.Context, successor cluster.ID) {
+// resets them. It returns an error only if there are connections and the time has run out, since
+// another attempt may then keep them. Lasting obstacles are logged.
+func (d *Drainer) Prepare(ctx context.Context, successor cluster.ID) error {
 	if d.cfg.Kernel == nil {
-		return
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, prepareTime(ctx, d.cfg.Traffic.ConnsLeft()+int(d.forwarder.flows.Load())))
 	defer cancel()
 	if !d.awaitOwnTerm(ctx) {
 		d.passOn(ctx, successor)
-		return
+		return nil
 	}
 	d.steps.Lock()
 	defer d.steps.Unlock()
 	d.expiry.Stop()
 	m := move{Others: d.forwarder.awaitSettled(ctx)}
+	var left int
 	var err error
 	if d.timeLimit() > 0 {
-		if err = d.publish(ctx, successor); err == nil {
+		if left, err = d.publish(ctx, successor); err == nil {
 			// Another drain may have ended meanwhile, and the successor would wait for its list.
 			m = move{From: d.cfg.Self, Listening: d.list.listening, Others: d.forwarder.expected().Others}
 		}
@@ -94,17 +97,22 @@ func (d *Drainer) Prepare(ctx context.Context, successor cluster.ID) {
 		_, refused := d.cfg.ask(ctx, successor, request{Expect: &m})
 		err = cmp.Or(err, refused)
 	}
+	if late := ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded); err != nil && late && left+len(m.Others) > 0 {
+		d.unprepare()
+		return fmt.Errorf("%s was not ready in time to keep the open connections", d.cfg.name(successor))
+	}
 	if err != nil {
 		d.cfg.Log.Warn("the move will reset this node's connections", "to", d.cfg.name(successor), "why", err)
 	}
 	if err != nil || m.From.IsZero() {
 		d.unprepare()
-		return
+		return nil
 	}
 	d.successor = successor
 	d.expiry.Reset(moveTimeout)
 	// Before the node stops holding, so that it never looks ready to be switched off in between.
 	d.cfg.Report.SetDraining(d.cfg.Traffic.ConnsLeft())
+	return nil
 }
 
 // awaitOwnTerm reports whether this node holds the addresses. If they are on their way here, it
@@ -131,19 +139,19 @@ func (d *Drainer) passOn(ctx context.Context, successor cluster.ID) {
 	}
 }
 
-// publish sends the first list.
-func (d *Drainer) publish(ctx context.Context, successor cluster.ID) error {
+// publish sends the first list, and returns the number of connections.
+func (d *Drainer) publish(ctx context.Context, successor cluster.ID) (left int, err error) {
 	d.update(func() { d.abort = nil })
 	if err := d.cfg.Unfit(); err != nil {
-		return err
+		return 0, err
 	}
 	if err := d.list.open(); err != nil {
-		return err
+		return 0, err
 	}
-	if _, err := d.list.refresh(); err != nil {
-		return err
+	if left, err = d.list.refresh(); err != nil {
+		return 0, err
 	}
-	return d.cfg.Table.Confirm(ctx, successor)
+	return left, d.cfg.Table.Confirm(ctx, successor)
 }
 
 // CallOff undoes Prepare after a transfer has failed. It does not wait for another step, which

@@ -470,12 +470,24 @@ func TestManyConnectionsGetMoreTimeForTheirList(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), c.deadline)
 			defer cancel()
 			began := time.Now()
-			a.Prepare(ctx, b.id)
+			if err := a.Prepare(ctx, b.id); (err == nil) != c.kept {
+				t.Errorf("%+v: got the error %v", c, err)
+			}
 			if took, kept := time.Since(began), a.successor == b.id; took != c.took || kept != c.kept {
 				t.Errorf("%+v: took %v, kept %t", c, took, kept)
 			}
 		})
 	}
+}
+
+func TestSlowSuccessorIsNoErrorWithoutConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.do(func() { w.delay = 2 * stepTimeout })
+		if err := w.nodes[0].Prepare(t.Context(), w.nodes[1].id); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestWhatKeepsADrainGoing(t *testing.T) {
