@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -70,4 +71,39 @@ func TestStandbysServeTheirOwnAddresses(t *testing.T) {
 	must(t, s.Start(last))
 	connect(last)
 	serves("after a start without a quorum", last)
+}
+
+// Each connection counts once, also that of a draining node, which the holder knows already.
+func TestCommandsCoverTheClientsOfStandbys(t *testing.T) {
+	rig.Slow(t)
+	s := prepare(t, "service db", "listen *:5432", "serve_standby", "server 0 address 10.0.1.1 port 5432")
+	var listener net.Listener
+	must(t, s.ServerHost().Do(func() (err error) { listener, err = net.Listen("tcp", "10.0.1.1:5432"); return err }))
+	defer listener.Close()
+	must(t, s.Start(s.Nodes...))
+	s.well(t)
+	for _, at := range []netip.Addr{lab.VIP, s.Nodes[0].Addr, s.Nodes[1].Addr, s.Nodes[2].Addr} {
+		c, err := s.Dial(t.Context(), "tcp", netip.AddrPortFrom(at, 5432).String())
+		must(t, err)
+		defer c.Close()
+	}
+	says := func(n *lab.Node, command, want string, times int) {
+		t.Helper()
+		var got string
+		if !rig.Eventually(rig.Patience, func() bool {
+			got = s.ask(t, n, strings.Fields("service db "+command)...)
+			return strings.Count(got, want) == times
+		}) {
+			t.Fatalf("%s on %s: got %q, want %q %d times", command, n.Name, got, want, times)
+		}
+	}
+	first := s.holder(t)
+	says(first, "server 0", " conn 4 ", 1)
+	s.moveTo(s.others(first)[0])
+	for _, n := range s.Nodes {
+		says(n, "server 0", " conn 4 ", 1)
+		says(n, "connections", " service db ", 4)
+	}
+	says(first, "server 0 close", "closed 4", 1)
+	says(first, "server 0", " conn 0 ", 1)
 }

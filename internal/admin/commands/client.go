@@ -39,13 +39,13 @@ func (h *Handler) client(ctx context.Context, r request) error {
 	if h.forwardToHolder(ctx, r) {
 		return nil
 	}
-	now, draining := h.Clock.At(time.Now()), h.askDraining(ctx, r)
+	now, others := h.Clock.At(time.Now()), h.askOthers(ctx, r, h.standbysServe(services...))
 	for _, s := range services {
 		if name != "" || !h.isPlaceholder(s) {
-			h.writeClient(r.w, s, address, now, draining.of(s.Name))
+			h.writeClient(r.w, s, address, now, others.of(s.Name))
 		}
 	}
-	writeSilent(r.w, draining.silent)
+	writeSilent(r.w, others.silent)
 	h.writeStandbyNote(r.w)
 	return nil
 }

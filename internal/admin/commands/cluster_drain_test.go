@@ -66,7 +66,7 @@ func TestWhenANodeCanBeSwitchedOff(t *testing.T) {
 }
 
 func TestRepliesOfDrainingNodesAreMerged(t *testing.T) {
-	var d drainingReplies
+	var d otherReplies
 	d.add("pen1", "connection 4 service web server 0 state open quiet 1\nand 7 more\nfigures of pen1, which is draining; pen2 holds the address\n")
 	d.add("pen3", "10.0.0.7 service 80 known yes conn 1\nconnection 0 service 80 server 1 state open quiet 2\n")
 	d.add("pen1", "closed 2\n")

@@ -34,27 +34,27 @@ func (h *Handler) connections(ctx context.Context, r request) error {
 	case "server":
 		match = func(c *proxy.ConnStats) bool { return c.Server == index }
 	}
-	draining := h.askDraining(ctx, r)
+	others := h.askOthers(ctx, r, h.standbysServe(services...))
 	if asked.Close {
 		n := 0
 		for _, s := range services {
 			n += h.Proxy.CloseConnections(s.Name, match)
 		}
 		h.Log.Info("connections closed", asked.Of, asked.Which, "connections", n, "by", r.by)
-		fmt.Fprintf(r.w, "closed %d\n", n+draining.closed)
+		fmt.Fprintf(r.w, "closed %d\n", n+others.closed)
 	} else {
-		h.writeConnections(r, services, match, draining)
+		h.writeConnections(r, services, match, others)
 	}
-	writeSilent(r.w, draining.silent)
+	writeSilent(r.w, others.silent)
 	h.writeStandbyNote(r.w)
 	return nil
 }
 
-func (h *Handler) writeConnections(r request, services []*state.Service, match func(*proxy.ConnStats) bool, draining drainingReplies) {
-	// Those of draining nodes come first: an operator waits for them, and the limit must not hide them.
-	listed := draining.connections[:min(len(draining.connections), maxConnections)]
+func (h *Handler) writeConnections(r request, services []*state.Service, match func(*proxy.ConnStats) bool, others otherReplies) {
+	// Those of other nodes come first: an operator waits for them, and the limit must not hide them.
+	listed := others.connections[:min(len(others.connections), maxConnections)]
 	r.w.WriteString(strings.Join(listed, ""))
-	left, more := maxConnections-len(listed), draining.more+len(draining.connections)-len(listed)
+	left, more := maxConnections-len(listed), others.more+len(others.connections)-len(listed)
 	for _, s := range services {
 		conns, all := h.Proxy.MatchingConnections(s.Name, match, left)
 		for i := range conns {

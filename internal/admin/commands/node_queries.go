@@ -7,13 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
-	"slices"
-	"strconv"
 	"strings"
-	"sync"
 
-	"pen/cluster"
 	"pen/internal/admin/doctor"
 	"pen/internal/config"
 )
@@ -40,41 +35,6 @@ func (h *Handler) forwardToHolder(ctx context.Context, r request) bool {
 	_, _ = r.w.Write(reply) // the peer may have gone
 	fmt.Fprintf(r.w, "figures of %s, which holds the address\n", s.name(s.Holder))
 	return true
-}
-
-// connsInReply finds how many connections a server has, or how many were closed.
-var connsInReply = regexp.MustCompile(`^(?:closed|\d+ addr .*? conn) (\d+)`)
-
-// countOnOthers forwards a command about a server to the other live nodes if there are no virtual
-// addresses: then all nodes have clients. It returns the sum of their connections, and the nodes
-// that did not answer.
-func (h *Handler) countOnOthers(ctx context.Context, r request) (conns int, silent []string) {
-	if r.forwarded || h.selfStatus().VIP {
-		return 0, nil
-	}
-	s := h.kind.members()
-	var mu sync.Mutex // guards the results
-	var asking sync.WaitGroup
-	for i := range s.Members {
-		o := &s.Members[i]
-		if o.Self || !o.Alive || o.Role == cluster.RoleWitness {
-			continue
-		}
-		asking.Go(func() {
-			reply, err := h.node.Query(ctx, o.ID.String(), queryHolder+h.Author(r.by)+"\n"+r.Text)
-			mu.Lock()
-			defer mu.Unlock()
-			if found := connsInReply.FindSubmatch(reply); err == nil && found != nil {
-				n, _ := strconv.Atoi(string(found[1]))
-				conns += n
-			} else {
-				silent = append(silent, s.nameOf(o))
-			}
-		})
-	}
-	asking.Wait()
-	slices.Sort(silent)
-	return conns, silent
 }
 
 // queryJSON asks a node and decodes its answer.

@@ -42,21 +42,23 @@ func (h *Handler) server(ctx context.Context, r request) error {
 	if h.forwardToHolder(ctx, r) {
 		return nil
 	}
-	elsewhere, silent := h.countOnOthers(ctx, r)
+	var others otherReplies
+	if allServe := !h.selfStatus().VIP || h.standbysServe(r.service); allServe || r.HasAction("close") {
+		others = h.askOthers(ctx, r, allServe)
+	}
 	if r.HasAction("close") {
-		draining := h.askDraining(ctx, r)
-		elsewhere, silent = elsewhere+draining.closed, append(silent, draining.silent...)
 		n := h.Proxy.CloseServer(r.Service, i)
 		h.Log.Info("connections of a server closed", "service", r.service.Name, "server", i, "connections", n, "by", r.by)
-		fmt.Fprintf(r.w, "closed %d\n", n+elsewhere)
+		fmt.Fprintf(r.w, "closed %d\n", n+others.closed)
 	} else {
 		lines := h.serverLines(r.service)
 		if i < len(lines.figures) {
-			lines.figures[i].Conns += elsewhere
+			// Those of draining nodes are in both numbers.
+			lines.figures[i].Conns += max(others.ofServer-lines.figures[i].Foreign, 0)
 		}
 		lines.write(r.w, i)
 	}
-	writeSilent(r.w, silent)
+	writeSilent(r.w, others.silent)
 	h.writeStandbyNote(r.w)
 	return nil
 }
