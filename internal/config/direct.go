@@ -155,6 +155,9 @@ func (c *checks) directServer(s *state.Service, i int) {
 	case server.Port != 0 && s.Listen.Addr.Port() != 0 && server.Port != s.Listen.Addr.Port():
 		c.warnf(at, "server %d port %d: with dsr_if packets arrive at port %d", i, server.Port, s.Listen.Addr.Port())
 	}
+	if server.Backup == state.BackupSticky {
+		c.warnf(at, "server %d: sticky has no effect with dsr_if: connections to a backup are reset when a preferred server is back; remove sticky, or dsr_if to keep them", i)
+	}
 }
 
 // directTo reports whether an address is one that the service forwards for.

@@ -15,6 +15,8 @@ func TestOptionsThatTheEngineIgnoresAreWarnedAbout(t *testing.T) {
 	)
 	for text, want := range map[string][]string{
 		"dsr_if eth0\nhttp\nproxy_out v2\nidle_timeout 30":        {"idle_timeout" + direct, "proxy_out" + direct, "http" + direct},
+		"dsr_if eth0\nserver 0 backup":                            nil,
+		"dsr_if eth0\nserver 0 backup sticky":                     {"server 0: sticky" + direct + ": connections to a backup are reset when a preferred server is back; remove sticky, or dsr_if to keep them"},
 		"dsr_if eth0\nprotocol udp\nqueue 5":                      {"queue" + direct},
 		"dsr_if eth0\nroundrobin\nhealth tcp\nslow_start 9":       nil,
 		"dsr_if eth0\nconn_max auto\nclients_max 100000\nno http": nil,

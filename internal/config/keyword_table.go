@@ -136,7 +136,7 @@ var serverKeywords = []Keyword{
 			"it also takes name NAME, and state with " + textfmt.Or(state.ServerStates),
 			"backup: the server gets clients only while all regular servers are down, blacklisted or taken out, not while they are full; backup off undoes it",
 			"of the available backups, those with the lowest prio share the clients",
-			"remembered clients and cookies leave a backup when a preferred server is back, except with backup sticky; TCP connections and UDP flows stay",
+			"remembered clients and cookies leave a backup when a preferred server is back, except with backup sticky; TCP connections and UDP flows stay; with dsr_if nothing stays",
 			"with health checks, a server that is added or made ready at run time gets no client before its first pass while another is available",
 			"with a primary check, no server gets a client before its role is known, even at a start; clients wait up to queue_timeout",
 			"N is the server's number or its name",
