@@ -9,3 +9,8 @@ func CheckTransparent() error { return nil }
 
 // HasLocalRoute returns errors.ErrUnsupported.
 func HasLocalRoute(bool) (bool, error) { return false, errors.ErrUnsupported }
+
+// TransparentGaps returns errors.ErrUnsupported.
+func TransparentGaps(bool) (icmp, fragments bool, err error) {
+	return false, false, errors.ErrUnsupported
+}

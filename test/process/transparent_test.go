@@ -142,7 +142,7 @@ func (s *site) serve(six bool, port int) {
 				if err != nil {
 					return
 				}
-				pc.WriteTo([]byte(from.String()+"\n"), from)
+				pc.WriteTo(fmt.Appendf(nil, "%3000s\n", from), from) // in fragments
 			}
 		}()
 		return nil
@@ -300,5 +300,59 @@ func TestServersSeeTheirClients(t *testing.T) {
 	rig.Eventually(rig.Patience, func() bool { return logged() >= 6 }) // nobody waits for the log
 	if got := logged(); got != 6 {
 		t.Errorf("it is logged %d times, want once for each of 6 servers:\n%s", got, d.Stderr())
+	}
+}
+
+// TestTransparentFlowsGetPacketsWithoutPorts: --check finds rules that miss ICMP errors and
+// fragments, and with its remedies a flow leaves a closed port and gets a large reply.
+func TestTransparentFlowsGetPacketsWithoutPorts(t *testing.T) {
+	s, d := newSite(t), place(t)
+	d.control = filepath.Join(d.dir, "control")
+	onNode := func(commands string) { s.run("ip netns exec " + s.pen + ` sh -ec "` + commands + `"`) }
+	onNode(`nft add table inet transparent
+		nft add chain inet transparent prerouting '{ type filter hook prerouting priority mangle; }'
+		nft add rule inet transparent prerouting meta l4proto '{ tcp, udp }' socket transparent 1 meta mark set 1`)
+	text := ""
+	for six, ip := range map[bool]string{false: "ip", true: "ip -6"} {
+		onNode(ip + " rule add fwmark 1 lookup 100; " + ip + " route add local default dev lo table 100")
+		s.serve(six, 9000)
+		text += fmt.Sprintf("service udp%v\nprotocol udp\ntransparent\nlisten %s:80\nserver 0 address %s port 9001\nserver 1 address %[3]s port 9000 backup\n", six, penFront[six], serverSide[six])
+	}
+	conf := rig.WriteFile(t, d.dir, "pen.conf", text)
+	remedies := func() [][]string {
+		out, _ := exec.Command("ip", "netns", "exec", s.pen, rig.Pen(t), "--check", "-F", conf).CombinedOutput()
+		return regexp.MustCompile(`transparent: .*; run: (.*)`).FindAllStringSubmatch(string(out), -1)
+	}
+	all := remedies()
+	if len(all) != 4 {
+		t.Fatalf("--check says %q, want two remedies for each family", all)
+	}
+	for _, remedy := range all {
+		onNode(remedy[1])
+	}
+	if left := remedies(); left != nil {
+		t.Errorf("--check still says %q", left)
+	}
+	if err := os.Chmod(d.dir, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	s.start(d, "-u", "nobody", "-F", conf)
+	for _, six := range []bool{false, true} {
+		s.in(s.client, func() error {
+			c, err := net.Dial("udp", net.JoinHostPort(penFront[six], "80"))
+			if err == nil {
+				defer c.Close()
+				_, err = io.WriteString(c, "to the closed port")
+			}
+			return err
+		})
+		if !rig.Eventually(rig.Patience, func() bool {
+			return strings.Contains(d.ask(fmt.Sprintf("service udp%v server 0", six)), "state failed")
+		}) {
+			t.Errorf("IPv6 %v: the closed port goes unnoticed", six)
+		}
+		if got := s.seen("udp", six, 80); got != clientSide[six] {
+			t.Errorf("the server sees %s, want %s", got, clientSide[six])
+		}
 	}
 }

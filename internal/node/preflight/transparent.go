@@ -50,7 +50,21 @@ func checkTransparent(s *state.Service) (all []error) {
 		case !there:
 			all = append(all, fmt.Errorf("the servers' replies are addressed to the clients and must be intercepted here, and no rule does that for %s: %s; and the servers must send them through this machine: ip %sroute replace default via THIS-MACHINE",
 				family(six), transparentCommands(six), familyFlag(six)))
+		case s.Protocol == state.UDP:
+			all = append(all, checkPacketsWithoutPorts(six)...)
 		}
+	}
+	return all
+}
+
+// checkPacketsWithoutPorts checks that a flow gets its ICMP errors and fragments.
+func checkPacketsWithoutPorts(six bool) (all []error) {
+	icmp, fragments, _ := vip.TransparentGaps(six) // a user who may not read the rules gets no warning
+	if icmp {
+		all = append(all, fmt.Errorf("the rule that intercepts %s replies is limited to some protocols, and without ICMP errors UDP flows stay on a server whose port is closed; run: %s; %s", family(six), addTable, addIntercept))
+	}
+	if fragments {
+		all = append(all, fmt.Errorf("no rule makes the kernel reassemble %s fragments, so UDP replies above the MTU are lost; run: %s; %s", family(six), addTable, addReassembly))
 	}
 	return all
 }
@@ -69,6 +83,15 @@ func familyFlag(six bool) string {
 	return ""
 }
 
+// The nftables commands of docs/networks.md. Any tproxy rule makes the kernel reassemble fragments,
+// even in a chain that no packet enters. A ct rule would too, but would also track every connection.
+const (
+	addTable     = "nft add table inet transparent"
+	addIntercept = "nft add chain inet transparent prerouting '{ type filter hook prerouting priority mangle; }'; " +
+		"nft add rule inet transparent prerouting socket transparent 1 meta mark set 1"
+	addReassembly = "nft add chain inet transparent reassemble; nft add rule inet transparent reassemble meta l4proto udp tproxy to :1"
+)
+
 // transparentCommands returns the commands that deliver packets for transparent sockets locally,
 // whatever their destination, and leave other packets alone.
 func transparentCommands(six bool) string {
@@ -77,9 +100,7 @@ func transparentCommands(six bool) string {
 		all = "::/0"
 	}
 	return strings.Join([]string{
-		"nft add table inet transparent",
-		"nft add chain inet transparent prerouting '{ type filter hook prerouting priority mangle; }'",
-		"nft add rule inet transparent prerouting meta l4proto '{ tcp, udp }' socket transparent 1 meta mark set 1",
+		addTable, addIntercept, addReassembly,
 		"ip " + familyFlag(six) + "rule add fwmark 1 lookup 100",
 		"ip " + familyFlag(six) + "route add local " + all + " dev lo table 100",
 	}, "; ")
