@@ -15,20 +15,25 @@ import (
 	"time"
 )
 
-// MemoryLimit returns the limit of memory in bytes, or 0.
+// MemoryLimit returns the memory in bytes beyond which this process is killed or throttled, or 0.
 func MemoryLimit() int64 { return memoryLimit(os.DirFS("/")) }
 
-func memoryLimit(root fs.FS) (least int64) {
+func memoryLimit(root fs.FS) int64 {
+	// A container does not see the groups above its own. LXC shows their limit in meminfo, and
+	// version 1 in memory.stat.
+	limits := []int64{namedNumber(root, "proc/meminfo", "MemTotal:") << 10}
 	for dir, v2 := range groups(root, "memory") {
-		file := "memory.limit_in_bytes"
 		if v2 {
-			file = "memory.max"
-		}
-		if n := number(root, path.Join(dir, file), 0); n > 0 && (least == 0 || n < least) {
-			least = n
+			limits = append(limits, number(root, path.Join(dir, "memory.max"), 0), number(root, path.Join(dir, "memory.high"), 0))
+		} else {
+			limits = append(limits, number(root, path.Join(dir, "memory.limit_in_bytes"), 0),
+				namedNumber(root, path.Join(dir, "memory.stat"), "hierarchical_memory_limit"))
 		}
 	}
-	return least
+	if limits = slices.DeleteFunc(limits, func(n int64) bool { return n <= 0 }); len(limits) == 0 {
+		return 0
+	}
+	return slices.Min(limits)
 }
 
 // A Quota is the CPU time that all threads of a group may use together in each period. When it is
@@ -106,8 +111,22 @@ func groups(root fs.FS, controller string) iter.Seq2[string, bool] {
 // number returns a field of a file, counted from 0. It returns 0 for "max" and for any error.
 func number(root fs.FS, file string, field int) int64 {
 	text, _ := fs.ReadFile(root, file)
-	if fields := strings.Fields(string(text)); field < len(fields) {
-		if n, err := strconv.ParseInt(fields[field], 10, 64); err == nil {
+	return numberAt(strings.Fields(string(text)), field)
+}
+
+// namedNumber is number for the field that follows name.
+func namedNumber(root fs.FS, file, name string) int64 {
+	text, _ := fs.ReadFile(root, file)
+	fields := strings.Fields(string(text))
+	if i := slices.Index(fields, name); i >= 0 {
+		return numberAt(fields, i+1)
+	}
+	return 0
+}
+
+func numberAt(fields []string, i int) int64 {
+	if i < len(fields) {
+		if n, err := strconv.ParseInt(fields[i], 10, 64); err == nil {
 			return n
 		}
 	}

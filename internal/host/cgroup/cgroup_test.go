@@ -21,6 +21,17 @@ func TestTheLeastLimitOfAControlGroupCounts(t *testing.T) {
 		"a container": {map[string]string{
 			"proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "536870912\n",
 		}, 512 << 20},
+		"throttled below the limit": {map[string]string{
+			"proc/self/cgroup": "0::/a\n", "sys/fs/cgroup/a/memory.max": "2000\n", "sys/fs/cgroup/a/memory.high": "1000\n",
+			"proc/meminfo": "MemTotal: 524288 kB\n",
+		}, 1000},
+		"a limit above an LXC container": {map[string]string{
+			"proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "max\n", "proc/meminfo": "MemTotal:   524288 kB\nMemFree: 1 kB\n",
+		}, 512 << 20},
+		"a limit above a container of the first version": {map[string]string{
+			"proc/self/cgroup": "4:memory:/\n", "sys/fs/cgroup/memory/memory.stat": "cache 1\nhierarchical_memory_limit 3000\n",
+		}, 3000},
+		"a truncated meminfo": {map[string]string{"proc/meminfo": "MemTotal:"}, 0},
 		"the first version": {map[string]string{
 			"proc/self/cgroup": "4:memory:/c\n3:cpuset:/\n0::/\n",
 			"sys/fs/cgroup/memory/c/memory.limit_in_bytes":     "2000\n",
