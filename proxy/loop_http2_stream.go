@@ -35,6 +35,15 @@ func (l *loop) openStream(s *loopSession, ready *http2.Stream) {
 // loopStream returns the stream of a conn that isStream.
 func (h *httpState) loopStream() *loopStream { return h.stream.Owner.(*loopStream) }
 
+// awaitedSession returns the client's connection if c is a stream whose response waits for that
+// client, and otherwise nil. A stream has no socket that would show the client's progress.
+func (l *loop) awaitedSession(c *conn) *conn {
+	if !c.half[clientSide].is(isStream) || c.half[serverSide].pending == nil {
+		return nil
+	}
+	return l.http.at(c.index).session.conn
+}
+
 // admitStream moves a stream to the service that its request, out, is for. It reports whether it
 // did; if not, the stream waits or is refused.
 func (l *loop) admitStream(c *conn, h *httpState, to *frontend, out []byte) bool {

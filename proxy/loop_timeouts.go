@@ -162,6 +162,11 @@ func (c *conn) idleDeadline(settings *state.Settings) tick {
 // expireIfIdle ends an open connection or a UDP flow that has reached its idle timeout; a silent
 // server does not end it. Otherwise its timer is set again, for next.
 func (l *loop) expireIfIdle(c *conn, next tick) {
+	if s := l.awaitedSession(c); s != nil {
+		l.hasProgress(s)
+		c.lastActive = max(c.lastActive, s.lastActive)
+		next = l.deadline(c)
+	}
 	switch end := c.idleDeadline(c.frontend.settings.Load()); {
 	case end == 0 || end > l.tick:
 		l.wheel.add(&l.conns, c, next)
