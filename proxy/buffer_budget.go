@@ -12,6 +12,7 @@ import (
 type bufferBudget struct {
 	limit  int64
 	used   atomic.Int64 // the sum of the loops' last measurements
+	grown  atomic.Int64 // likewise, of bufferUse.grown
 	resets atomic.Uint64
 	log    tally.LogLimiter
 }

@@ -217,3 +217,16 @@ func TestClientsAreAskedAfterMinutes(t *testing.T) {
 		}
 	})
 }
+
+func TestHalfClosedSlowReaderIsNotEvicted(t *testing.T) {
+	needNativeSockets(t)
+	s := newSmall(t, Options{silence: brief}, 1, startServer(t, loopback, pour))
+	slow := s.dial()
+	slow.CloseWrite()
+	sip(t, slow, brief)
+	s.dial()
+	sip(t, slow, time.Second)
+	if _, err := io.CopyN(io.Discard, slow, 8<<20); err != nil {
+		t.Errorf("the slow reader: %v", err)
+	}
+}

@@ -2,7 +2,7 @@ package proxy
 
 import (
 	"cmp"
-	"slices"
+	"sync/atomic"
 	"time"
 
 	"pen/proxy/internal/sock"
@@ -20,8 +20,8 @@ const (
 	measureEvery = time.Second
 	measureGap   = 20 * time.Microsecond
 
-	// tightBuffer is the size of reads, and of the kernel's buffers for a blocked connection, once
-	// half of the budget is used.
+	// tightBuffer is the size of reads, and of a socket's unsent data, once half of
+	// the budget is used.
 	tightBuffer = 16 << 10
 )
 
@@ -32,10 +32,19 @@ type bufferUse struct {
 	read       int64 // since then
 	readMax    int64 // before the next one
 	tight      bool  // half of the budget is used
+	grown      int64 // the size of the receive buffers beyond smallBuffer, full or not
+	crowded    bool  // tight, or the receive buffers have grown to their share
+
+	grownBy   map[sock.FD]int64 // the parts of grown
+	heldSince map[connRef]tick  // for each of blocked
+
+	// Other loops use these, see resetStalled.
+	blocked atomic.Pointer[[]blockedConn]
+	asked   atomic.Bool
 }
 
 // isActive reports whether bytes may be out of date.
-func (u *bufferUse) isActive() bool { return u.read > 0 || u.bytes > 0 }
+func (u *bufferUse) isActive() bool { return u.read > 0 || u.bytes > 0 || u.grown > 0 }
 
 // bulkBuffer returns the buffer for a read of data that may have to wait.
 func (l *loop) bulkBuffer() []byte {
@@ -43,13 +52,6 @@ func (l *loop) bulkBuffer() []byte {
 		return l.buf[:tightBuffer]
 	}
 	return l.buf
-}
-
-// blockedConn is a connection that holds buffers.
-type blockedConn struct {
-	connRef
-	bytes      int64
-	lastActive tick
 }
 
 // measureAfterReading is keepBufferBudget if enough has been read. One turn can read more than a small
@@ -67,32 +69,37 @@ func (l *loop) measureInTime() {
 	}
 }
 
-// keepBufferBudget measures the loop's buffers. Beyond the budget it frees its share of the excess,
-// and room for what will be read until the next time.
+// keepBufferBudget measures the loop's buffers. Beyond the budget it frees the excess, and room for
+// what will be read until the next time.
 func (l *loop) keepBufferBudget() {
 	use, budget := &l.buffers, &l.engine.buffers
+	use.asked.Store(false)
+	grownBefore := use.grown
 	blocked, own := l.measureBuffers()
-	all := budget.used.Load() + own - use.bytes
-	if most := budget.limit - budget.limit/measureShare; all > most && own > 0 {
-		own -= l.resetStalled(blocked, int64(float64(all-most)*float64(own)/float64(all)))
+	all := budget.used.Add(own - use.bytes)
+	use.blocked.Store(&blocked)
+	if most := budget.limit - budget.limit/measureShare; all > most {
+		left, freed := l.resetStalled(blocked, all-most)
+		own -= freed
+		budget.used.Add(-freed)
+		use.blocked.Store(&left)
 	}
-	budget.used.Add(own - use.bytes)
-	use.bytes, use.measuredAt, use.read, use.tight = own, l.now, 0, all > budget.limit/2
+	use.tight = all > budget.limit/2
+	l.publishGrowth(use.grown - grownBefore)
+	use.bytes, use.measuredAt, use.read = own, l.now, 0
 }
 
 // measureBuffers returns the connections that hold buffers, and the size of all those. It asks no idle
 // connection's sockets, and takes a little data in sockets alone to be on its way.
 func (l *loop) measureBuffers() (blocked []blockedConn, total int64) {
+	l.buffers.grown, l.buffers.grownBy = 0, nil
 	since := l.engine.tickAt(l.buffers.measuredAt)
+	heldSince := make(map[connRef]tick, len(l.buffers.heldSince))
 	l.conns.all(func(c *conn) {
-		d, bytes, moved := &c.half[clientSide], l.heldBy(c), l.tick // one that waits for a server has not stalled
+		d, bytes := &c.half[clientSide], l.heldBy(c)
 		if c.relaysStream() && (bytes > 0 || d.is(hadBuffers) || c.lastActive >= since) {
-			moved = c.lastActive
-			if inSockets := c.bytesInSockets(); bytes > 0 || inSockets >= tightBuffer {
+			if inSockets := l.measureSockets(c); bytes > 0 || inSockets >= tightBuffer {
 				bytes += inSockets
-			}
-			if l.buffers.tight && bytes > 0 {
-				c.shrinkSocketBuffers()
 			}
 		}
 		if d.flags &^= hadBuffers; bytes == 0 {
@@ -100,8 +107,11 @@ func (l *loop) measureBuffers() (blocked []blockedConn, total int64) {
 		}
 		d.flags |= hadBuffers
 		total += int64(bytes)
-		blocked = append(blocked, blockedConn{connRef{c.index, d.gen}, int64(bytes), moved})
+		ref := connRef{c.index, d.gen}
+		heldSince[ref] = cmp.Or(l.buffers.heldSince[ref], l.tick)
+		blocked = append(blocked, blockedConn{ref, l, int64(bytes), l.stalledFor(c, bytes, heldSince[ref])})
 	})
+	l.buffers.heldSince = heldSince
 	return blocked, total
 }
 
@@ -110,10 +120,13 @@ func (c *conn) relaysStream() bool {
 	return c.phase >= phaseOpen && c.phase < phaseFlow || c.phase == phaseMultiplexed || c.phase == phaseRequest
 }
 
-func (c *conn) bytesInSockets() (bytes int) {
+// measureSockets returns what c's sockets hold, and notes how far they have grown.
+func (l *loop) measureSockets(c *conn) (bytes int) {
 	for side := range c.half {
 		if fd := c.half[side].fd; fd >= 0 {
-			bytes += sock.Buffered(fd)
+			held, receiveBuffer := sock.Buffered(fd)
+			bytes += held
+			l.buffers.noteSize(fd, int64(receiveBuffer))
 		}
 	}
 	return bytes
@@ -140,50 +153,4 @@ func (l *loop) heldBy(c *conn) (bytes int) {
 		}
 	}
 	return bytes
-}
-
-// limitUnsent gives a server's socket the limit that those of clients inherit from their listener.
-// Only an upload is worth the system call.
-func (l *loop) limitUnsent(u *half) {
-	if !u.is(unsentLimited) {
-		u.flags |= unsentLimited
-		sock.SetMaxUnsent(u.fd, l.engine.buffers.maxUnsent())
-	}
-}
-
-// shrinkSocketBuffers makes the sender of each blocked direction wait earlier, for good.
-func (c *conn) shrinkSocketBuffers() {
-	for side := range c.half {
-		if from := &c.half[side]; !from.is(shrunk) && (from.pending != nil || c.phase == phaseMultiplexed && side == serverSide) {
-			from.flags |= shrunk
-			c.half[1-side].flags |= unsentLimited
-			sock.SetReceiveBuffer(from.fd, 2*tightBuffer)
-			sock.SetMaxUnsent(c.half[1-side].fd, tightBuffer)
-		}
-	}
-}
-
-// resetStalled resets those of blocked on which nothing has moved for longest, until at least want
-// bytes are freed. It returns how many are.
-func (l *loop) resetStalled(blocked []blockedConn, want int64) (freed int64) {
-	slices.SortFunc(blocked, func(a, b blockedConn) int {
-		return cmp.Or(cmp.Compare(a.lastActive, b.lastActive), cmp.Compare(b.bytes, a.bytes))
-	})
-	budget := &l.engine.buffers
-	for _, b := range blocked {
-		if freed >= want {
-			break
-		}
-		if c := l.conns.at(b.index); c.half[clientSide].gen == b.gen { // or it was a stream of an earlier one
-			budget.resets.Add(1)
-			l.setCause(c, Stalled)
-			l.abort(c)
-		}
-		freed += b.bytes
-	}
-	if freed > 0 && budget.log.Allow(l.now, shortageLogEvery) {
-		l.engine.log.Warn("memory for buffers is used up, resetting the connections that have stalled longest",
-			"bytes", budget.limit, "resets", budget.resets.Load())
-	}
-	return freed
 }

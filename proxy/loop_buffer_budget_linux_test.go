@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"pen/proxy/internal/sock"
 )
 
 // pour writes until the connection fails.
@@ -36,9 +38,7 @@ func TestStalledReadersAreResetBeyondTheBudget(t *testing.T) {
 		if err != nil && !errors.Is(err, syscall.ECONNRESET) {
 			t.Fatal(err)
 		}
-		if b := s.Buffers(); b.Bytes > b.MaxBytes {
-			t.Fatalf("got %+v, want no more than the budget", b)
-		}
+		eventually(t, "the budget is kept", func() bool { return s.Buffers().Bytes <= memory/bufferShare })
 	}
 	eventually(t, "some are reset", func() bool { return s.Buffers().Resets > 0 })
 	cut(t, "the reader that has stalled longest", first)
@@ -88,4 +88,103 @@ func TestStalledUploadWaitsAtItsSender(t *testing.T) {
 		pipes, buffers := s.engine.buffersInUse()
 		return pipes+buffers > 0 && s.Buffers().Bytes > 0
 	})
+}
+
+// serverSockets returns what the sockets to the servers hold, and the size of their receive buffers.
+func (s *testProxy) serverSockets() (held, size int) {
+	for _, sum := range awaitLoops(s.engine, func(l *loop) (sum [2]int) {
+		l.conns.all(func(c *conn) {
+			if c.phase == phaseOpen {
+				held, size := sock.Buffered(c.half[serverSide].fd)
+				sum[0], sum[1] = sum[0]+held, sum[1]+size
+			}
+		})
+		return sum
+	}) {
+		held, size = held+sum[0], size+sum[1]
+	}
+	return held, size
+}
+
+func TestReceiveBufferIsNotShrunkWhenMemoryIsTight(t *testing.T) {
+	needNativeSockets(t)
+	s := newTestProxy(t, Options{Memory: 4 << 30}, startServer(t, loopback, pour))
+	if _, err := io.CopyN(io.Discard, s.dial(), 16<<20); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "pen has stopped reading", func() bool { return s.Buffers().Bytes > 0 })
+	_, before := s.serverSockets()
+	s.engine.buffers.used.Add(s.Buffers().MaxBytes / 2)
+	for range 2 {
+		s.engine.onAllLoops((*loop).keepBufferBudget)
+	}
+	if held, size := s.serverSockets(); size < before {
+		t.Errorf("a buffer that holds %d bytes went from %d to %d", held, before, size)
+	}
+}
+
+func TestReceiveBufferIsFrozenOnlyWhileMemoryIsTight(t *testing.T) {
+	needNativeSockets(t)
+	s := newTestProxy(t, Options{Memory: 16 << 30}, startServer(t, loopback, pour))
+	c := s.dial()
+	for _, step := range []struct {
+		others int64
+		frozen bool
+	}{{3 << 30, true}, {-3 << 30, false}} {
+		s.engine.buffers.used.Add(step.others)
+		s.engine.onAllLoops((*loop).keepBufferBudget)
+		eventually(t, "the bound follows the budget", func() (ok bool) {
+			io.CopyN(io.Discard, c, 1<<20)
+			s.engine.onAllLoops(func(l *loop) {
+				l.conns.all(func(c *conn) { ok = c.half[serverSide].is(receiveFrozen) == step.frozen })
+			})
+			return ok
+		})
+	}
+}
+
+// sip reads a little at a time for that long, too slowly for the kernel to ask pen for more.
+func sip(t *testing.T, r io.Reader, d time.Duration) {
+	t.Helper()
+	const every = 50 * time.Millisecond
+	pace := time.NewTicker(every)
+	defer pace.Stop()
+	for range d / every {
+		<-pace.C
+		if _, err := io.CopyN(io.Discard, r, 16<<10); err != nil {
+			t.Fatalf("the slow reader: %v", err)
+		}
+	}
+}
+
+func TestSlowReaderOutlivesThoseThatHaveJustStalled(t *testing.T) {
+	needNativeSockets(t)
+	s := newTestProxy(t, Options{Memory: 8 << 30, Loops: 2}, startServer(t, loopback, pour))
+	slow := s.dial()
+	slow.(*net.TCPConn).SetReadBuffer(64 << 10)
+	eventually(t, "it is measured", func() bool { return s.Buffers().Bytes > 0 })
+	sip(t, slow, 2*time.Second)
+	for range 20 {
+		s.dial().Read(make([]byte, 1))
+	}
+	sip(t, slow, 500*time.Millisecond)
+	s.engine.onAllLoops((*loop).keepBufferBudget)
+	b := s.Buffers()
+	s.engine.buffers.used.Add(b.MaxBytes - b.MaxBytes/measureShare - b.Bytes*3/4)
+	s.engine.onAllLoops((*loop).keepBufferBudget)
+	eventually(t, "some are reset", func() bool { return s.Buffers().Resets > 0 })
+	if _, err := io.CopyN(io.Discard, slow, 1<<20); err != nil {
+		t.Errorf("the slow reader: %v", err)
+	}
+}
+
+func TestResetIsLeftToTheLoopOfTheStalledReader(t *testing.T) {
+	e := &engine{}
+	own, other := &loop{engine: e}, &loop{engine: e, ended: true}
+	e.loops.Store(&[]*loop{own, other})
+	other.buffers.blocked.Store(&[]blockedConn{{loop: other, bytes: 100, stalled: time.Second}})
+	left, freed := own.resetStalled([]blockedConn{{loop: own, bytes: 1000, stalled: -time.Second}}, 100)
+	if asked := other.buffers.asked.Load(); len(left) != 1 || freed != 0 || !asked {
+		t.Errorf("%d left, %d bytes freed, other loop asked: %v; want 1, 0, true", len(left), freed, asked)
+	}
 }

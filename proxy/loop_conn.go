@@ -90,7 +90,8 @@ const (
 	speaksHTTP2                       // server: see serverConn
 	heldBack                          // client: buffered requests may not be forwarded yet
 	isCandidate                       // client: see candidate
-	shrunk                            // see shrinkSocketBuffers
+	receiveFrozen                     // see fitReceiveBuffer
+	unsentTight                       // see beforeWrite
 	unsentLimited                     // server: see limitUnsent
 	hadBuffers                        // client: at the last measureBuffers
 	countsBytes                       // client: a candidate that checkBytes may bring forward

@@ -72,6 +72,8 @@ func (l *loop) halfClosedConns(f *frontend) (all []evictionTarget) {
 			return entryClosed
 		case f != nil && c.frontend != f, c.lastActive+ticks(c.frontend.backend.Silence()) > l.tick:
 			return entryBusy
+		case sock.Unacked(c.half[clientSide].fd) > 0 && l.lastProgress(c)+ticks(maxReaderPause) > l.tick:
+			return entryBusy // a slow reader
 		}
 		return entryEvictable
 	}) {

@@ -27,7 +27,7 @@ type serverConn struct {
 	sent   int           // bytes of frames since the current request began
 }
 
-const socketFlags = readUntilEAGAIN | noDelay | noSplice | speaksHTTP2
+const socketFlags = readUntilEAGAIN | noDelay | noSplice | speaksHTTP2 | receiveFrozen | unsentTight
 
 // watchServer adds the socket of a new connection to c's server to epoll.
 func (l *loop) watchServer(c *conn) sock.Errno {

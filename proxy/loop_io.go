@@ -8,6 +8,7 @@ import (
 
 // recv reads from one side of c, through TLS or HTTP/2 if that side uses it.
 func (l *loop) recv(c *conn, h *half, b []byte) (n int, err sock.Errno) {
+	l.beforeRead(h)
 	switch {
 	case h.is(isStream):
 		n, err = l.recvStream(l.http.at(c.index), b)
@@ -22,13 +23,14 @@ func (l *loop) recv(c *conn, h *half, b []byte) (n int, err sock.Errno) {
 			h.flags |= readUntilEAGAIN
 		}
 	}
-	l.buffers.read += int64(max(n, 0))
+	l.afterRead(h, max(n, 0))
 	return n, err
 }
 
 // send writes to one side of c, through TLS or HTTP/2 if that side uses it. After a short write,
 // the next call must start with the unsent bytes.
 func (l *loop) send(c *conn, h *half, b []byte) (int, sock.Errno) {
+	l.beforeWrite(h)
 	switch {
 	case h.is(isStream):
 		return l.sendStream(l.http.at(c.index), b)

@@ -221,6 +221,7 @@ func (l *loop) splice(c *conn, src, dst *half, limit int) int {
 		src.flags &^= useSplice
 		return l.copy(c, src, dst, l.buf[:min(limit, len(l.buf))])
 	}
+	l.beforeRead(src)
 	n, err := sock.Splice(src.fd, pi.w, limit)
 	if n <= 0 {
 		l.putPipe(pi, true)
@@ -237,8 +238,9 @@ func (l *loop) splice(c *conn, src, dst *half, limit int) int {
 		src.noteReadResult(n, err)
 		return 0
 	}
+	l.afterRead(src, n)
+	l.beforeWrite(dst)
 	src.read += uint64(n)
-	l.buffers.read += int64(n)
 	if dst == &c.half[clientSide] {
 		l.onServerRead(c)
 	}

@@ -71,6 +71,9 @@ func (s *Stream) CloseWrite() {
 	}
 }
 
+// HasWindow reports whether the peer takes more of this stream, once the connection has room.
+func (s *Stream) HasWindow() bool { return s.out.window > 0 }
+
 func (s *Stream) sendWindow() int { return min(s.out.window, s.conn.window) }
 
 func (s *Stream) sendHead(fields []byte) {

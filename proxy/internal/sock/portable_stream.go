@@ -325,9 +325,19 @@ func Delivered(fd FD) bool {
 // SetMaxUnsent does nothing.
 func SetMaxUnsent(FD, int) {}
 
-// Buffered returns how much data the socket holds outside the kernel.
-func Buffered(fd FD) int {
+// Buffered returns how much data the socket holds outside the kernel. It has no receive buffer that
+// grows.
+func Buffered(fd FD) (bytes, receiveBuffer int) {
 	s := lock(fd)
 	defer s.mu.Unlock()
-	return length(s.in) + s.inFlight + length(s.out)
+	return length(s.in) + s.inFlight + length(s.out), 0
 }
+
+// FreezeReceiveBuffer does nothing.
+func FreezeReceiveBuffer(FD, bool) {}
+
+// RoundTrip returns 0: only the kernel knows.
+func RoundTrip(FD) time.Duration { return 0 }
+
+// ReaderPause reports false: only the kernel knows.
+func ReaderPause(FD) (time.Duration, bool) { return 0, false }

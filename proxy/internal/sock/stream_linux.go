@@ -169,10 +169,47 @@ func Delivered(fd FD) bool { return Unacked(fd) == 0 }
 // the sockets that it accepts.
 func SetMaxUnsent(fd FD, bytes int) { setOption(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) }
 
-// Buffered returns how much memory the data in a socket takes, in both directions.
-func Buffered(fd FD) int {
+// Buffered returns how much memory the data in a socket takes, in both directions, and how much the
+// received data may take.
+func Buffered(fd FD) (bytes, receiveBuffer int) {
 	info := memoryInfo(fd)
-	return int(info[unix.SK_MEMINFO_RMEM_ALLOC]) + int(info[unix.SK_MEMINFO_WMEM_QUEUED])
+	return int(info[unix.SK_MEMINFO_RMEM_ALLOC]) + int(info[unix.SK_MEMINFO_WMEM_QUEUED]), int(info[unix.SK_MEMINFO_RCVBUF])
+}
+
+// FreezeReceiveBuffer stops or resumes the automatic growth of a TCP socket's receive buffer. Before
+// Linux 5.14 only a small buffer can be stopped, and then for good.
+func FreezeReceiveBuffer(fd FD, frozen bool) {
+	const defaultMax = 208 << 10 // net.core.rmem_max, to which a larger request would be cut
+	lock := 0
+	if frozen {
+		lock = unix.SOCK_RCVBUF_LOCK
+	}
+	if setOption(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, lock) == 0 || !frozen {
+		return
+	}
+	if size := ReceiveBuffer(fd) / 2; size <= defaultMax {
+		SetReceiveBuffer(fd, size)
+	}
+}
+
+// RoundTrip returns the shortest recent round trip of a TCP socket, or 0 for another kind.
+func RoundTrip(fd FD) time.Duration {
+	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return 0
+	}
+	return time.Duration(info.Min_rtt) * time.Microsecond
+}
+
+// ReaderPause returns for how long the peer has taken none of the data that waits for it. It reports
+// false if none waits, or if that is not known.
+func ReaderPause(fd FD) (time.Duration, bool) {
+	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil || info.Notsent_bytes == 0 && info.Unacked == 0 {
+		return 0, false
+	}
+	// A peer that does not read still acknowledges probes, and one that is gone is still sent data.
+	return time.Duration(max(info.Last_data_sent, info.Last_ack_recv)) * time.Millisecond, true
 }
 
 func memoryInfo(fd FD) (info [unix.SK_MEMINFO_VARS]uint32) {

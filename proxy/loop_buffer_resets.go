@@ -1,0 +1,104 @@
+package proxy
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"pen/proxy/internal/sock"
+)
+
+// A slow reader opens its window in steps, seconds apart, so at any moment it has paused for longer
+// than a crowd that has just come and will never read. Therefore a reader may pause for as long as it
+// has kept reading, up to maxReaderPause, before it counts as stalled.
+const maxReaderPause = 10 * time.Second
+
+// progressing is the least blockedConn.stalled. All steady readers have it, so if one of them must be
+// reset, it is the one that frees most.
+const progressing = -time.Second
+
+// blockedConn is a connection that holds buffers.
+type blockedConn struct {
+	connRef
+	loop    *loop
+	bytes   int64
+	stalled time.Duration // when it was measured; negative: it makes progress
+}
+
+// stalledFor returns blockedConn.stalled for c, which holds bytes and has held some since that tick.
+func (l *loop) stalledFor(c *conn, bytes int, since tick) time.Duration {
+	switch {
+	case c.relaysStream():
+		moved := l.lastProgress(c)
+		earned := min(time.Duration(moved-min(since, moved))*tickLength, maxReaderPause)
+		return max(time.Duration(l.tick-moved)*tickLength-earned, progressing)
+	case bytes < tightBuffer: // a request that waits for a server, and would free next to nothing
+		return progressing
+	}
+	return 0
+}
+
+// lastProgress returns when a reader of c last took data. While data waits in a socket only the
+// kernel knows, since it asks for more only after much of that has left.
+func (l *loop) lastProgress(c *conn) tick {
+	if s := l.awaitedSession(c); s != nil && l.http.at(c.index).stream.HasWindow() {
+		return l.lastProgress(s)
+	}
+	moved, known := tick(0), false
+	for side := range c.half {
+		if fd := c.half[side].fd; fd >= 0 {
+			if pause, ok := sock.ReaderPause(fd); ok {
+				moved, known = max(moved, l.tick-min(tick(pause/tickLength), l.tick)), true
+			}
+		}
+	}
+	if !known {
+		return min(c.lastActive, l.tick)
+	}
+	return moved
+}
+
+// resetStalled picks, among the connections of all loops, those that have stalled longest and hold
+// excess bytes together. It resets those that are in own, and returns the rest of own and the bytes
+// freed. The other loops are asked to measure, and so to judge theirs by fresh numbers.
+func (l *loop) resetStalled(own []blockedConn, excess int64) (left []blockedConn, freed int64) {
+	budget := &l.engine.buffers
+	for _, b := range l.rankWithOtherLoops(own) {
+		switch {
+		case b.loop != l:
+			if excess > 0 && !b.loop.buffers.asked.Swap(true) {
+				b.loop.post((*loop).keepBufferBudget)
+			}
+		case excess <= 0:
+			left = append(left, b)
+		default:
+			freed += b.bytes
+			if c := l.conns.at(b.index); c.half[clientSide].gen == b.gen { // or it was a stream of an earlier one
+				budget.resets.Add(1)
+				l.setCause(c, Stalled)
+				l.abort(c)
+			}
+		}
+		excess -= b.bytes
+	}
+	if freed > 0 && budget.log.Allow(l.now, shortageLogEvery) {
+		l.engine.log.Warn("memory for buffers is used up, resetting the connections that have stalled longest",
+			"bytes", budget.limit, "resets", budget.resets.Load())
+	}
+	return left, freed
+}
+
+// rankWithOtherLoops returns own and what the other loops have last measured, in the order of resets.
+// Of equals, own come first, or two loops could each leave the reset to the other.
+func (l *loop) rankWithOtherLoops(own []blockedConn) []blockedConn {
+	all := slices.Clone(own)
+	for _, other := range l.engine.runningLoops() {
+		if theirs := other.buffers.blocked.Load(); other != l && theirs != nil {
+			all = append(all, *theirs...)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b blockedConn) int {
+		return cmp.Or(cmp.Compare(b.stalled, a.stalled), cmp.Compare(b.bytes, a.bytes))
+	})
+	return all
+}

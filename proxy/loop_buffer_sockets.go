@@ -1,0 +1,101 @@
+package proxy
+
+import (
+	"time"
+
+	"pen/proxy/internal/sock"
+)
+
+// A socket's buffers are bounded before they grow. A limit far below what a socket holds would free
+// nothing, and the sender would see no progress until the reader had taken the difference.
+
+const (
+	receiveShare = 32 // of the budget: how far one receive buffer may grow while there is room
+	grownShare   = 4  // of the budget: how far all of them may, and one with a long round trip
+
+	// smallBuffer is more than a new socket's receive buffer, and little even for a slow reader.
+	smallBuffer = 256 << 10
+
+	// assuredRate, in bytes a second, is what a receive buffer may grow for even without room.
+	assuredRate = 1e9 / 8
+)
+
+// beforeRead bounds a new or busy socket if there is no room, since one read can multiply its buffer.
+func (l *loop) beforeRead(h *half) {
+	if l.buffers.crowded && (h.read == 0 || h.is(useSplice)) && !h.is(receiveFrozen) {
+		l.fitReceiveBuffer(h)
+	}
+}
+
+// afterRead notes that n bytes were read, which h.read does not include yet.
+func (l *loop) afterRead(h *half, n int) {
+	l.buffers.read += int64(n)
+	step := uint64(smallBuffer)
+	if !h.is(receiveFrozen) && (l.buffers.crowded || h.read < smallBuffer) { // it grows fastest at first
+		step = bufferSize
+	}
+	if h.read&(step-1)+uint64(n) >= step {
+		l.fitReceiveBuffer(h)
+	}
+}
+
+// fitReceiveBuffer stops or resumes the growth of h's receive buffer. Linux enlarges it while the
+// reader is fast, to many megabytes even for a nearby sender, and it fills when the reader slows down.
+func (l *loop) fitReceiveBuffer(h *half) {
+	if h.fd < 0 {
+		return
+	}
+	limit, size := l.engine.buffers.limit, int64(sock.ReceiveBuffer(h.fd))
+	if more := l.buffers.noteSize(h.fd, size); more > 0 { // too fast to wait for a measurement
+		l.publishGrowth(more)
+	}
+	enough := (l.buffers.crowded || size >= limit/receiveShare) && size >= min(bufferFor(sock.RoundTrip(h.fd)), limit/grownShare)
+	if enough != h.is(receiveFrozen) {
+		h.flags ^= receiveFrozen
+		sock.FreezeReceiveBuffer(h.fd, enough)
+	}
+}
+
+// noteSize records the size of a receive buffer, and returns what that adds to u.grown.
+func (u *bufferUse) noteSize(fd sock.FD, size int64) (more int64) {
+	if more = size - smallBuffer - u.grownBy[fd]; more <= 0 {
+		return 0
+	}
+	if u.grownBy == nil {
+		u.grownBy = map[sock.FD]int64{}
+	}
+	u.grownBy[fd] += more
+	u.grown += more
+	return more
+}
+
+// publishGrowth adds a change of bufferUse.grown to the sum of all loops, and judges that sum.
+func (l *loop) publishGrowth(change int64) {
+	budget := &l.engine.buffers
+	l.buffers.crowded = budget.grown.Add(change) > budget.limit/grownShare || l.buffers.tight
+}
+
+// bufferFor returns the receive buffer for assuredRate. Up to half of it is the kernel's overhead.
+func bufferFor(roundTrip time.Duration) int64 { return int64(2 * assuredRate * roundTrip.Seconds()) }
+
+// limitUnsent gives a server's socket the limit that those of clients inherit from their listener.
+// Only an upload is worth the system call.
+func (l *loop) limitUnsent(u *half) {
+	if !u.is(unsentLimited | unsentTight) {
+		u.flags |= unsentLimited
+		sock.SetMaxUnsent(u.fd, l.engine.buffers.maxUnsent())
+	}
+}
+
+// beforeWrite lowers the limit on h's unsent data while memory is tight, and restores it afterwards.
+func (l *loop) beforeWrite(h *half) {
+	switch {
+	case l.buffers.tight == h.is(unsentTight) || h.fd < 0:
+	case !l.buffers.tight:
+		h.flags &^= unsentTight
+		sock.SetMaxUnsent(h.fd, l.engine.buffers.maxUnsent())
+	case sock.Unacked(h.fd) <= smallBuffer:
+		h.flags |= unsentTight
+		sock.SetMaxUnsent(h.fd, tightBuffer)
+	}
+}
