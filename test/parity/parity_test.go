@@ -1,0 +1,171 @@
+//go:build linux
+
+package parity
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"pen/test/rig"
+	"pen/test/tier"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 0, "play this seed instead of the fixed ones; with -seeds, the first of them")
+	newSeeds  = flag.Int("seeds", 0, "play this many seeds in a row, from -seed or a random one")
+	width     = flag.Int("width", 40, "play this many seeds side by side")
+	otherPen  = flag.String("pen", "", "test this release, such as 1.3.0, or the pen and penctl in this absolute directory")
+)
+
+// fixedSeeds run with the other tests. Those with a comment find that in the programs of 1.3.0.
+var fixedSeeds = []uint64{
+	52,  // stray datagrams throw sessions off a healthy server
+	146, // new UDP clients are still dropped long after a burst
+	66,  // maint leaves flows on the server
+	909, // the backup gets connections beside a working primary
+	10, 35, 88, 917,
+}
+
+const (
+	// stall is a delay of one round after which pen's own timeouts may rightly have expired. The
+	// shortest is that of two health checks.
+	stall    = 2 * time.Second
+	attempts = 3
+)
+
+func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
+
+func seeds() (all []uint64) {
+	first := *firstSeed
+	switch {
+	case first == 0 && *newSeeds == 0:
+		return fixedSeeds
+	case first == 0:
+		first = 1 + rand.Uint64N(1e9)
+	}
+	for i := range max(*newSeeds, 1) {
+		all = append(all, first+uint64(i))
+	}
+	return all
+}
+
+func programs(t *testing.T) string {
+	for _, r := range rig.Releases {
+		if r.Version == *otherPen {
+			return r.Bin(t)
+		}
+	}
+	if *otherPen == "" {
+		return rig.Bin(t)
+	}
+	if _, err := os.Stat(*otherPen + "/pen"); err != nil || (*otherPen)[0] != '/' {
+		t.Fatalf("-pen %s is neither a release nor an absolute directory with a pen", *otherPen)
+	}
+	return *otherPen
+}
+
+func TestParity(t *testing.T) {
+	rig.Slow(t)
+	tier.NeedRoot(t)
+	for _, name := range []string{"ip", "nft", "haproxy", "nginx"} {
+		tier.NeedProgram(t, name)
+	}
+	_, err := os.Stat(streamModule)
+	tier.Need(t, err == nil, "libnginx-mod-stream")
+	r, all := &run{bin: programs(t), total: tally{}}, seeds()
+	// Not t.Parallel, whose limit suits tests that compute.
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, max(*width, 1))
+	for _, seed := range all {
+		slots <- struct{}{}
+		wg.Go(func() { r.playSeed(t, seed); <-slots })
+	}
+	wg.Wait()
+	t.Logf("%d seeds from %d; failed: %v; played again after a stall: %v\n%s", len(all), all[0], r.failed, r.replayed, r.total)
+}
+
+// run collects the results of all seeds.
+type run struct {
+	bin string
+
+	mu               sync.Mutex // guards the rest
+	total            tally
+	failed, replayed []uint64
+}
+
+func (r *run) playSeed(t *testing.T, seed uint64) {
+	for attempt, again := 1, true; again; attempt++ {
+		again = false
+		passed := t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { again = r.attempt(t, seed, attempt == attempts) })
+		r.mu.Lock()
+		if !passed {
+			r.failed = append(r.failed, seed)
+		} else if again {
+			r.replayed = append(r.replayed, seed)
+		}
+		r.mu.Unlock()
+	}
+}
+
+// attempt plays a seed, and reports whether a stall of the machine has spoilt the result.
+func (r *run) attempt(t *testing.T, seed uint64, final bool) (again bool) {
+	p := newPlan(seed)
+	defer func() {
+		if t.Failed() || again || *firstSeed != 0 && *newSeeds <= 1 {
+			t.Logf("repeat with: go test ./test/parity -count 1 -seed %d%s\n%s", seed, when(*otherPen != "", " -pen "+*otherPen), p)
+		}
+	}()
+	w := newWorld(t, p, r.bin)
+	w.startProxies()
+	began := time.Now()
+	w.play()
+	counts, failures := w.verdict()
+	r.mu.Lock()
+	for o, n := range counts {
+		r.total.add(o, n[0], n[1])
+	}
+	r.mu.Unlock()
+	if counts[served][1] == 0 {
+		t.Fatalf("the peer has served nothing:\n%s", w.peer().process.Log())
+	}
+	if len(failures) == 0 {
+		return false
+	}
+	first := failures[0].round
+	delay := slices.Max(w.delays[max(first-phase, 0):min(first+phase, rounds)])
+	t.Logf("\n%s%slongest delay of a round near the first failure: %v\npen's log; round 0 began at %s:\n%s",
+		summary(failures), counts, delay.Round(time.Millisecond), began.UTC().Format(time.TimeOnly), w.pen().process.Log())
+	if delay < stall || final {
+		t.Fail()
+	}
+	return !t.Failed()
+}
+
+// summary describes the first failure of each kind.
+func summary(failures []finding) (text string) {
+	kinds := map[outcome][]finding{}
+	for _, f := range failures {
+		kinds[f.outcome] = append(kinds[f.outcome], f)
+	}
+	for _, o := range slices.Sorted(maps.Keys(kinds)) {
+		all := kinds[o]
+		text += fmt.Sprintf("%s: %d in rounds %d to %d; first: %s\n", o, len(all), all[0].round, all[len(all)-1].round, all[0].detail)
+	}
+	return text
+}
+
+func (t tally) String() string {
+	text := "    pen    peer\n"
+	for _, o := range slices.Sorted(maps.Keys(t)) {
+		text += fmt.Sprintf("%7d %7d  %s\n", t[o][0], t[o][1], o)
+	}
+	return text
+}
