@@ -228,6 +228,7 @@ var commandRows = []commandRow{
 	{do: "cluster level", want: "state level 6", except: refusals{notAlone, {mixed, "knows up to 5", "until all nodes know"}}},
 	{do: "cluster takeover", want: "holds the address already", except: refusals{notAlone, {quorum | mixed, "there is a quorum", "cluster transfer"}}},
 	// The previous release would need a real address as a successor: see the rolling upgrade of test/cluster.
+	{do: "cluster transfer $SELF force", check: holds(true), except: refusals{notAlone, alone}},
 	{do: "cluster transfer", check: holds(false), notHere: mixed, except: refusals{notAlone, alone}},
 	{before: "service a / service a listen $PORT1", do: "cluster rehearse check", want: "nothing was done", notHere: mixed, except: refusals{notAlone, alone}}, // test/cluster has clients for a real one
 	{do: "cluster remove $OTHER", check: voters(-1), last: true, except: refusals{notAlone, alone}},
