@@ -49,7 +49,7 @@ func (x *httpExchange) Route(head []byte) (_ http1.Edits, edited bool) {
 	if to != x.entry {
 		routed = to.httpRules.Load()
 	}
-	if entry == nil && routed == nil && p.strip == 0 {
+	if entry == nil && routed == nil && p.strip == 0 && p.path == "" {
 		return http1.Edits{}, false
 	}
 	entry, routed = cmp.Or(entry, &noHTTPRules), cmp.Or(routed, &noHTTPRules)
@@ -60,7 +60,7 @@ func (x *httpExchange) Route(head []byte) (_ http1.Edits, edited bool) {
 		p.named = p.cookies.Server(head)
 	}
 	return http1.Edits{
-		Entry: entry.headers, Routed: routed.headers, Strip: p.strip, SetsCookie: p.cookies != nil,
+		Entry: entry.headers, Routed: routed.headers, Path: p.path, Strip: p.strip, SetsCookie: p.cookies != nil,
 		Timeout: cmp.Or(routed.timeout, entry.timeout), Port: x.localPort(), Subject: x.from.subject,
 	}, true
 }

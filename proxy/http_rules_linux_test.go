@@ -137,6 +137,8 @@ var ruleScenarios = []httpScenario{
 		s.apply(state.SetRoute{Pattern: "*/app", To: "app", Strip: true}, state.SetRoute{Pattern: "*/head", To: "app"})
 		s.want(s.do("GET", "/app/head/a%2fb//c?/app", nil), "200 /head/a%2fb//c?/app [127.0.0.1]")
 		s.want(s.do("GET", "/head/app", nil), "200 /head/app [127.0.0.1]")
+		s.want(s.do("GET", "//head/a%2fb?//x", nil), "200 /head/a%2fb?//x [127.0.0.1]")
+		s.want(s.do("GET", "/%61pp/head", nil), "200 /head [127.0.0.1]")
 		s.want(s.do("POST", "/app", strings.NewReader("order")), "200 app")
 		for _, target := range []string{"/app/../head", "/app/../app/x", "/x%2fy/../head"} {
 			s.want(s.do("GET", target, nil)[:3], "400")

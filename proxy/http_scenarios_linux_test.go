@@ -74,7 +74,8 @@ var httpScenarios = []httpScenario{
 		s.want(s.do("GET", "/up?a.php", nil), "200 probe")
 		s.want(s.do("GET", "/up/a.php?b", nil), "200 php")
 		s.wantServer(own)
-		s.want(s.do("GET", "/a.ph%70", nil)[:3], "400")
+		s.want(s.do("GET", "/a.ph%70", nil), "200 php")
+		s.want(s.do("GET", "/a.ph%2570", nil)[:3], "400")
 	}},
 	{name: "maintenance covers kept connections and routes, but no ACME challenge", run: func(s *httpRig) {
 		const challenge = "/.well-known/acme-challenge/"

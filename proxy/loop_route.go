@@ -39,7 +39,7 @@ func (l *loop) routeRequest(c *conn, h *httpState, out []byte) bool {
 	}
 	h.entry.countAnswer(d.cause, c.client)
 	if d.response != nil {
-		l.sendLastAnswer(c, ownResponse{Response: d.response, service: cmp.Or(d.answerer, h.entry), cause: d.cause}, h.Request())
+		l.sendLastAnswer(c, ownResponse{Response: d.response, service: cmp.Or(d.answerer, h.entry), cause: d.cause, err: d.err}, h.Request())
 	} else {
 		l.awaitChallenge(c, h, d.challenge)
 	}

@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"crypto/tls"
+	"errors"
 	"maps"
 	"net/netip"
 	"slices"
@@ -68,10 +69,10 @@ func answers(h *state.HTTP) bool { return h.RedirectPort != 0 || h.AnswersAll() 
 
 // serviceFor returns the service for a client of entry f that requests host and path, or nil if
 // there is none. The client stays at f if no route matches, or if it is for the abuse server.
-func (f *frontend) serviceFor(client netip.Addr, host, path []byte) (_ *frontend, strip int, ambiguous bool) {
+func (f *frontend) serviceFor(client netip.Addr, host, path []byte) (_ *frontend, strip int, ambiguous error) {
 	r, sv := f.router.Load(), f.backend.Spec()
 	if r == nil || !f.backend.Permits(sv.ClientACL, client) {
-		return f, 0, false
+		return f, 0, nil
 	}
 	match, ambiguous := r.table.Find(host, path)
 	if match.Service == "" && (sv.HasServers() || sv.Emergency != nil || answers(&sv.HTTP)) {
@@ -84,10 +85,12 @@ func (f *frontend) serviceFor(client netip.Addr, host, path []byte) (_ *frontend
 // it itself.
 type destination struct {
 	service   *frontend
+	path      string          // the server gets it instead of the client's; empty: no change
 	strip     int             // bytes of the path that the server does not get
 	answerer  *frontend       // the service whose settings give the response; nil: the entry
 	response  *http1.Response // pen's response; nil for an ACME challenge
 	cause     Cause           // why pen answers
+	err       error           // the details, for the log; may be nil
 	challenge string          // the ACME token
 }
 
@@ -123,9 +126,18 @@ func (f *frontend) dispatch(from requester, head []byte) destination {
 		return destination{cause: ACMEChallenge, challenge: string(token)}
 	}
 	to, strip, ambiguous := f.serviceFor(from.addr, target.Host, target.Path)
+	path := ""
+	if r := f.router.Load(); ambiguous != nil && r != nil {
+		if path = r.table.Respell(target.Host, target.Path); path != "" {
+			target.Path = []byte(path)
+			to, strip, ambiguous = f.serviceFor(from.addr, target.Host, target.Path)
+		}
+	}
 	switch {
-	case ambiguous, f.fragmentMisleads(from.addr, &target, to, strip):
-		return uncertainTarget
+	case ambiguous != nil:
+		return badTarget(ambiguous)
+	case f.fragmentMisleads(from.addr, &target, to, strip):
+		return badTarget(errFragment)
 	case to == nil:
 		return destination{cause: NoRoute, response: noRoute}
 	case from.boundTo != nil:
@@ -141,11 +153,11 @@ func (f *frontend) dispatch(from requester, head []byte) destination {
 		if redirect := http1.RedirectToHTTPS(&target, settings.RedirectPort); redirect != nil {
 			return destination{answerer: to, cause: Redirected, response: redirect}
 		}
-		return uncertainTarget
+		return badTarget(errNoHost)
 	case settings.AnswersAll() && to.backend.Permits(to.backend.Spec().ClientACL, from.addr):
 		return to.fixedAnswer(f, settings, &target, strip)
 	}
-	return destination{service: to, strip: strip}
+	return destination{service: to, path: path, strip: strip}
 }
 
 // fragmentMisleads reports whether a request that goes to service to would not if its fragment were
@@ -156,10 +168,17 @@ func (f *frontend) fragmentMisleads(client netip.Addr, target *http1.Target, to 
 		return false
 	}
 	other, otherStrip, ambiguous := f.serviceFor(client, target.Host, slices.Concat(target.Path, fragment))
-	return ambiguous || other != to || otherStrip != strip
+	return ambiguous != nil || other != to || otherStrip != strip
 }
 
-var uncertainTarget = destination{cause: BadRequest, response: http1.FaultTarget.ErrorResponse()}
+var (
+	errFragment = errors.New("a server may read the text after # as part of a path for another route")
+	errNoHost   = errors.New("the request names no valid host to redirect to")
+)
+
+func badTarget(why error) destination {
+	return destination{cause: BadRequest, response: http1.FaultTarget.ErrorResponse(), err: why}
+}
 
 // countAnswer counts a request that was answered at its entry, if that is a refusal.
 func (f *frontend) countAnswer(why Cause, client netip.Addr) {

@@ -17,6 +17,7 @@ type Router interface {
 // client's next request waits, so that one set of Edits is enough for a connection.
 type Edits struct {
 	Entry, Routed *Rules        // they apply in this order
+	Path          string        // replaces the path, before Strip applies; empty: it stays
 	Strip         int           // bytes to remove from the beginning of the path
 	Timeout       time.Duration // for the response's head, which the caller enforces; 0: none
 
@@ -52,13 +53,13 @@ func (h *Rewriter) editRequest(out []byte, begin int, e *Edits) ([]byte, Fault) 
 			e.host = unique.Make(string(t.Host))
 		}
 	}
-	if rules.isEmpty() && e.Strip == 0 {
+	if rules.isEmpty() && e.Strip == 0 && e.Path == "" {
 		return out, FaultNone
 	}
 	end := len(out)
 	line, fields := cutLine(head)
 	_, setsHost := rules.find([]byte("Host"))
-	out = appendRequestLine(out, line, e.Strip, setsHost)
+	out = e.appendRequestLine(out, line, setsHost)
 	for len(fields) > len(crlf) {
 		line, fields = cutLine(fields)
 		name := line[:bytes.IndexByte(line, ':')]
@@ -96,9 +97,9 @@ func (c ruleChain) isListedIn(names []byte) bool {
 	return false
 }
 
-// appendRequestLine appends a request line without the first strip bytes of its path. With setsHost
+// appendRequestLine appends a request line with Path and Strip applied to its path. With setsHost
 // an absolute target loses its scheme and host, which a server would prefer to the Host field.
-func appendRequestLine(out, line []byte, strip int, setsHost bool) []byte {
+func (e *Edits) appendRequestLine(out, line []byte, setsHost bool) []byte {
 	at := bytes.IndexByte(line, ' ') + 1
 	out, rest := append(out, line[:at]...), line[at:]
 	if rest[0] != '/' {
@@ -112,7 +113,11 @@ func appendRequestLine(out, line []byte, strip int, setsHost bool) []byte {
 		}
 		rest = path
 	}
-	if rest = rest[strip:]; rest[0] != '/' {
+	if e.Path != "" {
+		_, after := cutBefore(rest, "?# ")
+		rest = append([]byte(e.Path), after...)
+	}
+	if rest = rest[e.Strip:]; rest[0] != '/' {
 		out = append(out, '/')
 	}
 	return append(out, rest...)

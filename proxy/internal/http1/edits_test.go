@@ -68,6 +68,7 @@ func TestRequestsAreEdited(t *testing.T) {
 		"Host outranks an absolute target":  {Edits{Entry: rulesOf("request set Host b")}, "GET http://a?q HTTP/1.1|Host: a||", "GET /?q HTTP/1.1|+Host: b||"},
 		"the body stays":                    {Edits{Entry: rulesOf("request remove A")}, get + "A: 1|Content-Length: 6||A: 1|", get + "Content-Length: 6|+|A: 1|"},
 		"each request":                      {Edits{Strip: 2}, "GET /a/1 HTTP/1.1||GET /a/2 HTTP/1.1||", "GET /1 HTTP/1.1|+|GET /2 HTTP/1.1|+|"},
+		"another path, and strip":           {Edits{Path: "/app/x", Strip: 4}, "GET //%61pp/x?%61 HTTP/1.1||", "GET /x?%61 HTTP/1.1|+|"},
 		"strip keeps escapes and query":     {Edits{Strip: 4}, "GET /app//a%2Fb?/app HTTP/1.1||", "GET //a%2Fb?/app HTTP/1.1|+|"},
 		"strip leaves a slash":              {Edits{Strip: 4}, "GET /app?x HTTP/1.1||GET /app HTTP/1.1||", "GET /?x HTTP/1.1|+|GET / HTTP/1.1|+|"},
 		"strip in an absolute target":       {Edits{Strip: 4}, "GET http://app/app/x HTTP/1.1||", "GET http://app/x HTTP/1.1|+|"},

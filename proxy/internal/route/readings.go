@@ -2,6 +2,7 @@ package route
 
 import (
 	"encoding/hex"
+	"errors"
 	"slices"
 	"strings"
 )
@@ -24,13 +25,14 @@ const (
 	maxReadingBytes = 32 << 10 // of all readings together, beyond four times the path
 )
 
-// allReadings reports whether every reading of a path is acceptable. It is false if there are too
-// many to try.
-func allReadings(path string, acceptable func(string) bool) bool {
+var errManyReadings = errors.New("servers may read it in too many ways")
+
+// checkReadings returns the first error of check for a reading of a path, or errManyReadings.
+func checkReadings(path string, check func(string) error) error {
 	found, room := append(make([]string, 0, 8), path), maxReadingBytes+3*len(path)
 	for i := 0; i < len(found); i++ {
-		if !acceptable(found[i]) {
-			return false
+		if err := check(found[i]); err != nil {
+			return err
 		}
 		for _, step := range steps {
 			if next := step(found[i]); !slices.Contains(found, next) {
@@ -38,10 +40,10 @@ func allReadings(path string, acceptable func(string) bool) bool {
 			}
 		}
 		if len(found) > maxReadings || room < 0 {
-			return false
+			return errManyReadings
 		}
 	}
-	return true
+	return nil
 }
 
 // hasOneReading reports whether it is plain to see that no step changes the path.
@@ -57,7 +59,10 @@ func hasOneReading(path []byte) bool {
 }
 
 // unescape decodes percent-encoding. Unlike package url it keeps an invalid escape and continues.
-func unescape(p string) string {
+func unescape(p string) string { return unescapeIf(p, func(byte) bool { return true }) }
+
+// unescapeIf decodes the escapes of the wanted characters.
+func unescapeIf(p string, wanted func(byte) bool) string {
 	if !strings.Contains(p, "%") {
 		return p
 	}
@@ -66,7 +71,7 @@ func unescape(p string) string {
 	for len(b) > 0 {
 		var c [1]byte
 		if b[0] == '%' && len(b) >= 3 {
-			if _, err := hex.Decode(c[:], b[1:3]); err == nil {
+			if _, err := hex.Decode(c[:], b[1:3]); err == nil && wanted(c[0]) {
 				out, b = append(out, c[0]), b[3:]
 				continue
 			}

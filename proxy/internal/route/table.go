@@ -5,6 +5,8 @@ package route
 import (
 	"bytes"
 	"cmp"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -30,6 +32,17 @@ type pathRoute struct {
 type Match struct {
 	Service string
 	Strip   int // bytes to remove from the beginning of the path
+}
+
+// String describes the match for the log.
+func (m Match) String() string {
+	switch {
+	case m.Service == "":
+		return "no route"
+	case m.Strip > 0:
+		return "service " + m.Service + " with strip"
+	}
+	return "service " + m.Service
 }
 
 // New makes routes ready for use.
@@ -59,26 +72,35 @@ func New(routes state.Routes) *Table {
 // Find returns the match for a host name and a path without its query.
 // The name itself counts first, then the longest wildcard, then "*"; for each see state.Path.Compare.
 //
-// The path is ambiguous if one of its readings has another match, or leaves the prefix that the match
-// strips.
-func (t *Table) Find(host, urlPath []byte) (m Match, ambiguous bool) {
+// It returns an error beside the match if the path is ambiguous: a reading of what the server would
+// get has another match, or leaves the prefix that the match strips.
+func (t *Table) Find(host, urlPath []byte) (Match, error) {
 	var room [state.MaxHostName]byte
 	name := canonicalHost(room[:0], host)
-	m = t.find(name, urlPath)
+	m := t.find(name, urlPath)
 	if !t.hasPaths || hasOneReading(urlPath) {
-		return m, false
+		return m, nil
 	}
-	return m, !allReadings(string(urlPath), func(reading string) bool {
-		if t.find(name, []byte(cmp.Or(reading, "/"))) != m { // //host is //host/
-			return false
+	path := string(urlPath)
+	err := checkReadings(path[m.Strip:], func(reading string) error {
+		if m.Strip > 0 {
+			if _, climbs := resolveDots(reading); climbs {
+				return errClimbs
+			}
 		}
-		if m.Strip == 0 {
-			return true
+		whole := cmp.Or(path[:m.Strip]+reading, "/") // //host is //host/
+		if other := t.find(name, []byte(whole)); other != m {
+			return fmt.Errorf("a server may read it as %.100q, which is for %v", whole, other)
 		}
-		_, climbs := resolveDots(reading[m.Strip:])
-		return !climbs
+		return nil
 	})
+	if err != nil {
+		return m, fmt.Errorf("path %.100q is for %v, but %w", path, m, err)
+	}
+	return m, nil
 }
+
+var errClimbs = errors.New("it climbs out of the stripped prefix")
 
 func (t *Table) find(host, urlPath []byte) Match {
 	if m := t.exact[string(host)].find(urlPath); m.Service != "" {

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"fmt"
 	"net/url"
 	"path"
 	"strings"
@@ -26,7 +27,7 @@ func TestPrecedence(t *testing.T) {
 		"a.test/api/a%2Fb//c/../d": "a.test/api", "a.test/100%": "a.test", strings.Repeat("a", 300) + ".test": "*",
 	} {
 		host, path := state.SplitPattern(url)
-		if got, ambiguous := table.Find([]byte(host), []byte(path)); got.Service != want || ambiguous {
+		if got, ambiguous := table.Find([]byte(host), []byte(path)); got.Service != want || ambiguous != nil {
 			t.Errorf("%s takes %v, ambiguous %v; want %q", url, got, ambiguous, want)
 		}
 	}
@@ -45,12 +46,12 @@ func TestExactPathsAndWildcards(t *testing.T) {
 		"/up": {"*", 0}, "/up/": {"*=/up/", 3}, "a.test/api": {"a.test", 0}, "/a%20b.php": {"*/*.php", 0},
 	} {
 		host, path := state.SplitPattern(url)
-		if got, ambiguous := table.Find([]byte(host), []byte(path)); got != want || ambiguous {
+		if got, ambiguous := table.Find([]byte(host), []byte(path)); got != want || ambiguous != nil {
 			t.Errorf("%s takes %v, ambiguous %v; want %v", url, got, ambiguous, want)
 		}
 	}
 	for path := range strings.FieldsSeq(`// //host /x/.. /up/. /up%2f /up// /a.ph%70 /a%2ephp /%61piary /apiary/../x /api/../a.php /api/../api/a.php /dir\x`) {
-		if got, ambiguous := table.Find(nil, []byte(path)); !ambiguous {
+		if got, ambiguous := table.Find(nil, []byte(path)); ambiguous == nil {
 			t.Errorf("%s takes %v, want it to be ambiguous", path, got)
 		}
 	}
@@ -60,7 +61,7 @@ func TestPathsWithTwoReadings(t *testing.T) {
 	for path := range strings.FieldsSeq("//api /./api /x/../api /api/../x /%61pi /api%2Fx /api/%2e%2E/x /%zz/../%61pi /%61pi/../x " +
 		`/x%2fy/../api /x%2fy/%2e%2e/api /x\..\api /x%5c..%5capi /x\y/../api /api\x /x//../../api /api/x//../.. /x%2fy/../z/..%2fapi ` +
 		`/%2561pi //host/api /\host/api /api/%2e%2e/%61pi`) {
-		if got, ambiguous := table.Find([]byte("a.test"), []byte(path)); !ambiguous {
+		if got, ambiguous := table.Find([]byte("a.test"), []byte(path)); ambiguous == nil {
 			t.Errorf("%s takes %v, want it to be ambiguous", path, got)
 		}
 	}
@@ -72,7 +73,7 @@ func TestStripNeverClimbs(t *testing.T) {
 		"/a/../a/x": true, "/a/%2e%2e/a": true, `/a/..\a`: true, "/a/x/..%2f../a": true, "/a//../a": true, "/a/x%2fy/../../a": true,
 		"/a/x/../y": false, "/a/..x/.y": false, "/a/x%2fy//z": false, "/b/../c": false,
 	} {
-		if _, ambiguous := table.Find(nil, []byte(path)); ambiguous != want {
+		if _, ambiguous := table.Find(nil, []byte(path)); (ambiguous != nil) != want {
 			t.Errorf("%s: ambiguous is %v, want %v", path, ambiguous, want)
 		}
 	}
@@ -83,7 +84,7 @@ func TestReadingsAreBounded(t *testing.T) {
 		"/api/fetch/https%3A%2F%2Fb%2Etest%2Fa%2520b%5Cc": false, "/api//" + strings.Repeat("a%20", 16000): false,
 		"/api/%" + strings.Repeat("25", 100): true, "/api/%2525252525" + strings.Repeat("a", 60000): true,
 	} {
-		if _, ambiguous := table.Find([]byte("a.test"), []byte(path)); ambiguous != want {
+		if _, ambiguous := table.Find([]byte("a.test"), []byte(path)); (ambiguous != nil) != want {
 			t.Errorf("%.60s: ambiguous is %v, want %v", path, ambiguous, want)
 		}
 	}
@@ -97,7 +98,7 @@ func FuzzReadings(f *testing.F) {
 		host := []byte("a.test")
 		want, ambiguous := table.Find(host, []byte("/"+text))
 		u, err := url.ParseRequestURI("/" + text)
-		if ambiguous || err != nil || strings.Contains(text, "?") {
+		if ambiguous != nil || err != nil || strings.Contains(text, "?") {
 			return
 		}
 		for _, reading := range []string{u.Path, path.Clean(u.Path), path.Clean("/" + text), path.Clean(strings.ReplaceAll(u.Path, `\`, "/"))} {
@@ -129,8 +130,56 @@ func FuzzPatternsMatch(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if got, ambiguous := New(state.Routes{pattern: {To: "it"}}).Find([]byte(host), []byte(path)); got.Service != "it" || ambiguous {
+		if got, ambiguous := New(state.Routes{pattern: {To: "it"}}).Find([]byte(host), []byte(path)); got.Service != "it" || ambiguous != nil {
 			t.Errorf("%q does not match %q", pattern, host+path)
+		}
+	})
+}
+
+var stripping = New(state.Routes{
+	"*/app": {To: "app", Strip: true}, "*/app/admin": {To: "closed"}, "*/admin": {To: "closed"},
+	"*/api": {To: "api"}, "*/@corp": {To: "npm"}, "*/~ann": {To: "ann"}, "*=/": {To: "home"},
+})
+
+func TestStrippedPathIsJudged(t *testing.T) {
+	for path, want := range map[string]string{
+		"/app//x/admin": `path "/app//x/admin" is for service app with strip, but a server may read it as "/app/admin", which is for service closed`,
+		`/app/\x/admin`: "closed", "/app/%2fx/admin": "closed", "/app/.//x/admin": "closed", "/app//api/v1": "<nil>",
+	} {
+		if _, err := stripping.Find(nil, []byte(path)); !strings.HasSuffix(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %s", path, err, want)
+		}
+	}
+}
+
+func TestRespell(t *testing.T) {
+	for path, want := range map[string]string{
+		"//docs/api/x": "/docs/api/x", "//api/%61%2f//b": "/api/%61%2f//b", "//login": "/login", "//admin": "/admin",
+		"/%7Eann/a%20%3f%3b%2f": "/~ann/a%20%3f%3b%2f", "/@corp%2fa%2fb": "/@corp/a%2fb", "/%40corp%2Fa": "/@corp/a",
+		"//app//x/admin": "", "/x%2fy/../admin": "", "/%2561dmin": "", `/\x/admin`: "", "/%2fx/admin": "",
+	} {
+		if got := stripping.Respell(nil, []byte(path)); got != want {
+			t.Errorf("%s: got %q, want %q", path, got, want)
+		}
+	}
+}
+
+// A server that resolves what it gets against a base URL never arrives at the closed path.
+func FuzzClosedPathStaysClosed(f *testing.F) {
+	f.Add("app//x/admin") // an authority appears only after the strip
+	f.Add("/%61pp%2fx/admin")
+	f.Fuzz(func(t *testing.T, text string) {
+		sent := "/" + text
+		m, err := stripping.Find(nil, []byte(sent))
+		if err != nil {
+			sent = stripping.Respell(nil, []byte(sent))
+			m, _ = stripping.Find(nil, []byte(sent))
+		}
+		if sent == "" || m.Service == "closed" || strings.ContainsAny(text, "?#") {
+			return
+		}
+		if u, err := new(url.URL).Parse(sent[m.Strip:]); err == nil && strings.HasPrefix(path.Clean(u.Path)+"/", "/admin/") {
+			t.Errorf("%q reaches %v as %q", "/"+text, m, u.Path)
 		}
 	})
 }

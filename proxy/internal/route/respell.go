@@ -1,0 +1,41 @@
+package route
+
+import "strings"
+
+// respellings undo the habits of harmless clients, the mildest change first: a base URL that ends
+// with a slash, needless escapes, and the %2f in the names of npm's scoped packages.
+var respellings = [...]func(string) string{
+	func(p string) string { return "/" + strings.TrimLeft(p, "/") },
+	func(p string) string { return unescapeIf(p, needsNoEscape) },
+	unescapeFirstSlash,
+}
+
+// Respell returns a plainer spelling of an ambiguous path that Find accepts, or nothing. The server
+// must get that spelling instead of the client's.
+func (t *Table) Respell(host, urlPath []byte) string {
+	path := string(urlPath)
+	if strings.Contains(unescape(path), "/..") { // what it names depends on the number of segments
+		return ""
+	}
+	for _, respell := range respellings {
+		if next := respell(path); next != path {
+			if _, err := t.Find(host, []byte(next)); err == nil {
+				return next
+			}
+			path = next
+		}
+	}
+	return ""
+}
+
+// needsNoEscape reports whether c is unreserved (RFC 3986, 2.3), or has no special meaning in a path.
+func needsNoEscape(c byte) bool {
+	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("-._~@:", c) >= 0
+}
+
+func unescapeFirstSlash(p string) string {
+	if i := strings.Index(strings.ReplaceAll(p, "%2F", "%2f"), "%2f"); i >= 0 {
+		return p[:i] + "/" + p[i+len("%2f"):]
+	}
+	return p
+}
