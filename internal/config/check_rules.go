@@ -176,6 +176,7 @@ func (c *checks) services() {
 		c.answers(s)
 		c.rules(s)
 		c.routes(s)
+		c.closedPaths(s)
 		c.transparent(s)
 		c.survive(s)
 		c.serveStandby(s)

@@ -48,3 +48,37 @@ func TestCheckOfRoutes(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckOfClosedPaths(t *testing.T) {
+	const services = shopService + "service closed\nrespond 403\nservice staff\nclient_acl 1\nserver 0 address 10.0.0.2 port 80\n"
+	advice := func(routes string) string {
+		statements := read(t, "acl 1 permit 10.0.0.5\nlisten 8080\nhttp\nroute "+strings.ReplaceAll(routes, ", ", "\nroute ")+"\n"+services)
+		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+			if _, rest, ok := strings.Cut(f.What, "add `route "); ok && f.Severity == SeverityWarning {
+				route, _, _ := strings.Cut(rest, "`")
+				return route
+			}
+		}
+		return ""
+	}
+	for _, c := range [][2]string{
+		{"*/admin closed, a.test shop", "a.test/admin closed"},
+		{"*/admin staff, *.test shop", "*.test/admin staff"},
+		{"*.test=/a/b closed, a.test/a shop", "a.test=/a/b closed"},
+		{"*/*.env closed, */app shop", "*/app/*.env closed"},
+		{"*/admin closed, * shop, */v1 shop strip", "*/v1/admin closed"},
+		{"*/admin closed, */git shop strip", ""},
+		{"*/admin closed, a.test shop, a.test/admin shop", ""},
+		{"*/admin closed, a.test/admin/public shop, a.test/other shop, * shop", ""},
+		{"*/a/b closed, a.test shop, a.test/a closed", ""},
+		{"*.test/admin closed, a.example shop", ""},
+		{"* closed, a.test shop", ""},
+	} {
+		routes, want := c[0], c[1]
+		if got := advice(routes); got != want {
+			t.Errorf("%s: advice %q, want %q", routes, got, want)
+		} else if want != "" && advice(routes+", "+want) != "" {
+			t.Errorf("%s: the warning stays after adding %s", routes, want)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package config
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"pen/state"
+)
+
+// A path is closed by a route to a service that refuses clients. Other routes can lead past it.
+
+// parsedRoute is a route with the parts of its pattern.
+type parsedRoute struct {
+	state.Route
+	pattern, name string
+	path          state.Path
+}
+
+// closedPaths warns about each closed path that another route opens. It names the first such route.
+func (c *checks) closedPaths(s *state.Service) {
+	var closed, open []parsedRoute
+	for _, pattern := range s.Routes.Patterns() {
+		name, path := state.SplitPattern(pattern)
+		r := parsedRoute{s.Routes[pattern], pattern, name, state.ParsePath(path)}
+		switch to := c.View.Service(r.To); {
+		case to == nil:
+		case to.HTTP.Respond >= http.StatusBadRequest, to.ClientACL != s.ClientACL && c.hasEntries(to.ClientACL):
+			if path != "" {
+				closed = append(closed, r)
+			}
+		case !to.HTTP.AnswersAll():
+			open = append(open, r)
+		}
+	}
+	for _, refusal := range closed {
+		for _, r := range open {
+			path, opens := r.opens(&refusal, s)
+			if !opens || s.Routes[r.name+path.String()].To != "" || slices.ContainsFunc(closed, func(o parsedRoute) bool {
+				return o.name == r.name && encloses(o.path, path) && o.path.Compare(r.path) < 0
+			}) {
+				continue
+			}
+			c.warnf(position{s.Name, "route " + r.pattern, 0}, "route %s lets requests bypass route %s %s: add `route %s%v %v`, or the same with service %s to keep that path open",
+				r.pattern, refusal.pattern, refusal.To, r.name, path, refusal.Route, r.To)
+			break
+		}
+	}
+}
+
+func (c *checks) hasEntries(l state.List) bool {
+	list := c.View.List(l)
+	return list != nil && len(list.Entries) > 0
+}
+
+// opens returns the paths under r's name by which r leads to what refusal closes. Both are routes of s.
+func (r *parsedRoute) opens(refusal *parsedRoute, s *state.Service) (state.Path, bool) {
+	path := refusal.path
+	domain, wild := strings.CutPrefix(refusal.name, "*")
+	switch {
+	case r.name != refusal.name && (!wild || !strings.HasSuffix(r.name, domain)):
+		return path, false
+	case r.name != refusal.name && r.path != path && encloses(r.path, path): // the name wins
+		return path, true
+	case r.path.Kind == state.PathExact, r.path.Suffix != "":
+		return path, false
+	case path.Suffix != "" && r.path.Prefix != path.Prefix && strings.HasPrefix(r.path.Prefix, path.Prefix): // the longer prefix wins
+		if path.Prefix = r.path.Prefix; r.path.Kind == state.PathSegments {
+			path.Prefix += "/"
+		}
+		return path, true
+	case r.Strip && !encloses(r.path, path) && (r.To == s.Name || r.To == s.Routes[refusal.name].To): // the same servers under a prefix
+		path.Prefix = r.path.Stripped() + path.Prefix
+		return path, encloses(r.path, path)
+	}
+	return path, false
+}
+
+// encloses reports whether outer matches the shortest path of inner, and is no exception from inner.
+func encloses(outer, inner state.Path) bool {
+	return inner.Compare(outer) <= 0 && outer.Matches([]byte(inner.Prefix+inner.Suffix))
+}
