@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"cmp"
+
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http1"
 )
@@ -142,7 +144,7 @@ func (l *loop) recoverRequest(c *conn, h *httpState) bool {
 		h.stream.Refuse()
 		l.closeWithCause(c, ServerClosed)
 	case sendBadGateway:
-		why := errNoResponse
+		why := cmp.Or(c.serverTLSError(), errNoResponse)
 		if h.SentLeftovers() {
 			why = errLeftovers
 		}

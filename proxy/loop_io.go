@@ -24,6 +24,9 @@ func (l *loop) recv(c *conn, h *half, b []byte) (n int, err sock.Errno) {
 		}
 	}
 	l.afterRead(h, max(n, 0))
+	if n < 0 && h.tls != nil && h == &c.half[serverSide] {
+		l.logServerTLSError(c)
+	}
 	return n, err
 }
 

@@ -3,6 +3,9 @@ package proxy
 import (
 	"bytes"
 	"crypto/tls"
+	"errors"
+	"io"
+	"net"
 
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/proxyproto"
@@ -59,4 +62,27 @@ func (l *loop) serverProtocols(c *conn) []string {
 		}
 	}
 	return nil
+}
+
+// serverTLSError returns the TLS error that has ended the connection to c's server after the
+// handshake, or nil. With TLS 1.3, that is also when a server rejects a client without a certificate.
+func (c *conn) serverTLSError() error {
+	s := c.half[serverSide].tls
+	if s == nil || s.readErr == nil || errors.Is(s.readErr, io.EOF) || errors.Is(s.readErr, io.ErrUnexpectedEOF) || errors.Is(s.readErr, net.ErrClosed) {
+		return nil
+	}
+	switch plainError(s.readErr).Error() { // package tls does not export the type of these alerts
+	case "tls: no renegotiation":
+		return errors.New("the server asks to renegotiate TLS, which pen does not do: turn off its request for client certificates")
+	case "tls: certificate required":
+		return errors.New("the server requires a client certificate, and pen presents none")
+	}
+	return s.readErr
+}
+
+// logServerTLSError logs the serverTLSError of c, if it has one. The client may see only a reset.
+func (l *loop) logServerTLSError(c *conn) {
+	if f, err := c.frontend, c.serverTLSError(); err != nil && c.server != nil && f.serverTLSLog.Allow(l.now, ownResponseLogEvery) {
+		f.log.Warn("TLS to a server failed after the handshake", "service", f.name, c.server.Attrs(), "err", err)
+	}
 }

@@ -181,6 +181,7 @@ type frontend struct {
 	maintenance503s atomic.Uint64
 	serverless      tally.Responses // to requests that no server had
 	protocolHints   [protocolCount]protocolHints
+	serverTLSLog    tally.LogLimiter
 	finalDotLog     tally.LogLimiter
 
 	dialing           dialSettings  // guarded by the proxy's lock

@@ -5,9 +5,12 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"log/slog"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"pen/proxy/internal/certs/certtest"
 	"pen/state"
@@ -92,5 +95,35 @@ func TestNothingGoesInTheClearAfterTLSWasTurnedOn(t *testing.T) {
 	c := s.answers("x/safe", 200)
 	if got := ask(t, c, bufio.NewReader(c), requestFor("x/")); got != "own / 0" {
 		t.Errorf("back at the plain server: %q", got)
+	}
+}
+
+func TestAlertAfterTheHandshakeIsLogged(t *testing.T) {
+	root := certtest.NewAuthority(t, "root", nil)
+	cfg := &tls.Config{Certificates: []tls.Certificate{root.Issue("inner.test").Pair()}, ClientAuth: tls.RequireAnyClientCert}
+	for name, parses := range map[string]bool{"TCP": false, "HTTP": true} {
+		t.Run(name, func(t *testing.T) {
+			var log strings.Builder
+			s := newTestProxy(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, startServer(t, loopback, func(c duplex) {
+				tls.Server(c, cfg).Handshake()
+				io.Copy(io.Discard, c)
+			}))
+			s.verify("", root)
+			s.set(state.OptHTTP, state.Bool(parses))
+			for range 2 {
+				if c, err := net.Dial("tcp", s.Address("")); err == nil { // the reset may come that early
+					c.SetDeadline(time.Now().Add(hangs))
+					io.WriteString(c, requestFor("x/"))
+					io.Copy(io.Discard, c)
+					c.Close()
+				}
+			}
+			if err := s.stop(); err != nil {
+				t.Fatal(err)
+			}
+			if got := strings.Count(log.String(), "requires a client certificate"); got != 1 {
+				t.Errorf("%d lines name the cause, want 1:\n%s", got, &log)
+			}
+		})
 	}
 }
