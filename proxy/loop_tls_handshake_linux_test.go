@@ -351,3 +351,20 @@ func FuzzHandshakeRecords(f *testing.F) {
 		}
 	})
 }
+
+func TestTLSClientHasTimeToTypeAPIN(t *testing.T) {
+	tier.NotQuick(t, "waits out a timeout")
+	if !inOwnProcess(t) {
+		return
+	}
+	s := newSafe(t, Options{}, startServer(t, loopback, echo))
+	s.text(state.OptTLSCAFile, certtest.WriteFile(t, t.TempDir(), "ca.pem", s.root.PEM()))
+	s.set(state.OptTLSClient, state.Int(int(state.ClientCertificateRequired)))
+	cfg := s.client()
+	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		all(t, s.dial()) // a later client, which sends no hello, runs out of time
+		return new(s.root.Issue("ann").Pair()), nil
+	}
+	exchange(t, s.connect(cfg), "hello")
+	s.refused(HandshakeTimeout, 1)
+}
