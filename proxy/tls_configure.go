@@ -3,6 +3,7 @@ package proxy
 import (
 	"crypto/x509"
 	"fmt"
+	"time"
 
 	"pen/proxy/internal/certs"
 	"pen/state"
@@ -121,6 +122,15 @@ func (p *Proxy) configureTLS(f *frontend, sv *state.Service, issued *Issued) err
 func (p *Proxy) FirstToExpire(service string) *x509.Certificate {
 	if f := p.frontend(service); f != nil {
 		return f.tls.Load().FirstToExpire()
+	}
+	return nil
+}
+
+// FileExpiries returns when the certificates that a service has loaded from files expire, by the
+// names in them.
+func (p *Proxy) FileExpiries(service string) map[string]time.Time {
+	if f := p.frontend(service); f != nil {
+		return f.tls.Load().FileExpiries()
 	}
 	return nil
 }

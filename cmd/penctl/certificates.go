@@ -30,7 +30,7 @@ func certificateRow(line string) (object, bool) {
 func certificateTable(w io.Writer, reply object, now time.Time) bool {
 	all, isList := reply["certificates"].([]object)
 	if len(all) == 0 {
-		fmt.Fprintln(w, "no service has acme")
+		fmt.Fprintln(w, "no service has a certificate")
 		return isList
 	}
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)

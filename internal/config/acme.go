@@ -44,7 +44,7 @@ var acmeKeywords = []Keyword{
 var certificatesKeyword = Keyword{
 	Name: "certificates", Kind: KindRead, Contexts: InControl, NotOriginal: true,
 	Args: []Arg{{Name: "renew", Type: TypeEnum, Among: []string{"renew"}, Optional: true}, {Name: "NAME", Type: TypeText, Optional: true}},
-	Help: "list the certificates of acme and their state; renew: order one now",
+	Help: "list the certificates and their state; renew: order one of acme now",
 }
 
 func acmeOps(s *Statement, _ *environment) ([]state.Op, error) {

@@ -78,7 +78,7 @@ func certificateKeyword() Keyword {
 		"DIR stands for its files *.pem, *.crt, *.rsa and *.ecdsa in alphabetical order; at most 1024 in all",
 		"a client gets a certificate with the name that it asks for, else a wildcard, else the first",
 		"ECDSA goes before RSA if the client supports it; acme and ssl_sni_path go before both",
-		"the key of a.crt is in that file, in a.crt.key or in a.key",
+		"the key of a.crt is in that file, in a.crt.key or in a.key; that of fullchain.pem also in privkey.pem",
 		"with several certificates, a.crt.ocsp is stapled; ssl_key and ssl_ocsp_response are for a first FILE",
 		"new, changed and removed files take effect within a second",
 		continuationHelp)

@@ -5,7 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -29,8 +32,25 @@ func (h *Handler) certificates(ctx context.Context, r request) error {
 			}
 			fmt.Fprintln(r.w)
 		}
+		h.writeFileCertificates(r.w, s)
 	}
 	return nil
+}
+
+// writeFileCertificates leaves out the names of acme: a stand-in must not look like a finished order.
+func (h *Handler) writeFileCertificates(w io.Writer, s *state.Service) {
+	expiries := h.Proxy.FileExpiries(s.Name)
+	for _, name := range s.ACMENames() {
+		delete(expiries, name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(expiries)) {
+		condition := facts.CertificateValid
+		if time.Now().After(expiries[name]) {
+			condition = facts.CertificateExpired
+		}
+		word := strings.Trim(strconv.Quote(oneWord(name)), `"`) // a common name is any text
+		fmt.Fprintf(w, "%s service %s state %s expires %s next_attempt never failures 0\n", cmp.Or(word, "-"), s.Name, condition, timeOr(expiries[name], "-"))
+	}
 }
 
 func timeOr(t time.Time, zero string) string {

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"maps"
 	"slices"
+	"time"
 )
 
 // FirstToExpire looks at those of ssl_certificate, those loaded for server names, and those issued by
@@ -18,10 +19,8 @@ func (t *Store) FirstToExpire() (first *x509.Certificate) {
 			first = c.Leaf
 		}
 	}
-	for _, w := range slices.AppendSeq(slices.Clip(t.listed().all), maps.Values(t.certsByName.all())) {
-		if l := w.loaded.Load(); l != nil && !w.removed.Load() {
-			include(&l.config.Certificates[0])
-		}
+	for _, c := range t.fromFiles() {
+		include(c)
 	}
 	if issued := t.issued.Load(); issued != nil {
 		for _, n := range issued.byName {
@@ -29,4 +28,35 @@ func (t *Store) FirstToExpire() (first *x509.Certificate) {
 		}
 	}
 	return first
+}
+
+// FileExpiries returns the names in the certificates that are loaded from files, each with the
+// earliest expiry among its certificates. A certificate without a name has the empty one.
+func (t *Store) FileExpiries() map[string]time.Time {
+	all := map[string]time.Time{}
+	for _, c := range t.fromFiles() {
+		names := namesOf(c.Leaf)
+		if names == nil {
+			names = []string{""}
+		}
+		for _, name := range names {
+			if end, ok := all[name]; !ok || c.Leaf.NotAfter.Before(end) {
+				all[name] = c.Leaf.NotAfter
+			}
+		}
+	}
+	return all
+}
+
+// fromFiles returns the loaded certificates of ssl_certificate and ssl_sni_path. t may be nil.
+func (t *Store) fromFiles() (all []*tls.Certificate) {
+	if t.listed() == nil {
+		return nil
+	}
+	for _, w := range slices.AppendSeq(slices.Clip(t.listed().all), maps.Values(t.certsByName.all())) {
+		if w.loaded.Load() != nil && !w.removed.Load() && w.pair().Leaf != nil {
+			all = append(all, w.pair())
+		}
+	}
+	return all
 }

@@ -2,6 +2,8 @@ package certs
 
 import (
 	"cmp"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -93,7 +95,7 @@ func listSources(settings *state.TLS, known *certIndex) (all []sources, err erro
 	case len(all) > maxListed:
 		return all[:maxListed], fmt.Errorf("%d certificates exceed the limit of %d: ssl_sni_path has no limit", len(all), maxListed)
 	case len(all) == 0 && err == nil:
-		err = fmt.Errorf("read %s: has no certificate file (*%s)", paths[0], strings.Join(certificateSuffixes, ", *"))
+		err = fmt.Errorf("read %s: has no certificate file (*%s) with a key", paths[0], strings.Join(certificateSuffixes, ", *"))
 	}
 	return all, err
 }
@@ -119,7 +121,29 @@ func filesAt(path string, known *certIndex) (names []string, _ error) {
 			names = append(names, filepath.Join(path, name))
 		}
 	}
-	return names, nil
+	return slices.DeleteFunc(names, func(name string) bool { return (known == nil || known.byFile[name] == nil) && isCompanion(name) }), nil
+}
+
+// isCompanion reports whether a file is one that tools store beside a site's certificate: that of a
+// CA without its key, or a part of certbot's set. A damaged file is none, so that it is reported.
+func isCompanion(file string) bool {
+	text, faults, err := readPEM(file)
+	if err != nil || len(faults) > 0 {
+		return false
+	}
+	dir, name := filepath.Split(file)
+	if name == certbotKey {
+		return countPEM(text, "CERTIFICATE") == 0
+	}
+	block, _ := pem.Decode(text)
+	if src := (sources{certificate: file}); block == nil || hasKey(text) || src.keyFile(text) != file {
+		return false
+	}
+	if _, err := os.Stat(dir + certbotChain); name == certbotLeaf && err == nil {
+		return true
+	}
+	c, err := x509.ParseCertificate(block.Bytes)
+	return err == nil && c.IsCA && len(c.DNSNames) == 0 // openssl also marks a self-signed site as a CA
 }
 
 // newCertList reads the files. A bad file in a directory is left out unless no other is good, so

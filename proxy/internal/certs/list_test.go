@@ -135,3 +135,27 @@ func TestDirectoryIsBounded(t *testing.T) {
 		}
 	}
 }
+
+func TestFilesAsToolsStoreThem(t *testing.T) {
+	t.Parallel()
+	s, live := newServer(t), t.TempDir()
+	site := s.root.Issue("a.test")
+	for name, text := range map[string][]byte{"cert.pem": site.PEM(), "chain.pem": s.root.PEM(), "fullchain.pem": append(site.PEM(), s.root.PEM()...), "privkey.pem": site.KeyPEM()} {
+		certtest.WriteFile(t, live, name, text)
+	}
+	certtest.WriteFile(t, s.dir, "a.issuer.crt", s.root.PEM())
+	faults := func() []Fault { return Inspect(&state.Service{Settings: state.Settings{TLS: s.Store.set}}) }
+	for _, second := range []string{filepath.Join(live, "fullchain.pem"), live} {
+		s.text(state.OptTLSCertificate, s.dir+state.PathSeparator+second)
+		if chain := s.presents("a.test", "a.test").PeerCertificates; len(chain) != 2 || faults() != nil {
+			t.Errorf("%s: a chain of %d and faults %v, want 2 and none", second, len(chain), faults())
+		}
+	}
+	if got := s.FileExpiries(); len(got) != 2 || !got["a.test"].Equal(site.X509.NotAfter) {
+		t.Errorf("expiries %v, want those of localhost and a.test", got)
+	}
+	certtest.WriteFile(t, s.dir, "keyless.crt", site.PEM())
+	if got := faults(); len(got) != 1 {
+		t.Errorf("faults %v, want one for the site without a key", got)
+	}
+}

@@ -90,12 +90,19 @@ func (src *sources) keyFiles() []string {
 	if src.key != "" || src.certificate == "" {
 		return []string{src.key}
 	}
-	return []string{src.certificate + ".key", strings.TrimSuffix(src.certificate, filepath.Ext(src.certificate)) + ".key"}
+	names := []string{src.certificate + ".key", strings.TrimSuffix(src.certificate, filepath.Ext(src.certificate)) + ".key"}
+	if dir, name := filepath.Split(src.certificate); name == certbotChain {
+		names = append(names, dir+certbotKey)
+	}
+	return names
 }
+
+// The names of certbot's files.
+const certbotChain, certbotLeaf, certbotKey = "fullchain.pem", "cert.pem", "privkey.pem"
 
 // keyFile returns the file with the key, given the content of the certificate's file.
 func (src *sources) keyFile(cert []byte) string {
-	if !bytes.Contains(cert, []byte("PRIVATE KEY-----")) {
+	if !hasKey(cert) {
 		for _, name := range src.keyFiles() {
 			if _, err := os.Stat(name); err == nil {
 				return name
@@ -211,6 +218,8 @@ func missingCertReason(text []byte) error {
 	}
 	return errNoCertificates
 }
+
+func hasKey(b []byte) bool { return bytes.Contains(b, []byte("PRIVATE KEY-----")) }
 
 func countPEM(b []byte, kind string) int { return bytes.Count(b, []byte("-----BEGIN "+kind+"-----")) }
 
