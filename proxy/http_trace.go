@@ -21,6 +21,8 @@ type requestTraces struct {
 	shard   uint32 // see tally.Responses
 	port    uint16 // the client's
 
+	clientEnded, abandoned bool // see httpExchange.clientEnded
+
 	open     []requestTrace // oldest first
 	array    [1]requestTrace
 	response responseTrace // to the oldest
@@ -101,6 +103,7 @@ func (x *httpExchange) version() string {
 // ResponseBegun implements http1.Observer.
 func (x *httpExchange) ResponseBegun(status int) {
 	x.traces.response = responseTrace{began: x.traces.meter.now(), status: uint16(status)}
+	x.countServed()
 }
 
 // ResponseEnded implements http1.Observer. A stream's request ends with the stream, because a
@@ -158,6 +161,9 @@ func (x *httpExchange) serverEnd(why Cause) requestEnd {
 // endOldest counts and logs the oldest request.
 func (x *httpExchange) endOldest(end requestEnd) {
 	t := &x.traces
+	if end.class() == tally.Aborted {
+		x.clientEnded()
+	}
 	r := t.open[0]
 	t.open, t.response = t.open[:copy(t.open, t.open[1:])], responseTrace{}
 	counts := &end.service.serverless

@@ -14,6 +14,9 @@ func (l *loop) relayHTTP(c *conn) {
 	h := l.http.at(c.index)
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	more := l.pumpRequests(c, h)
+	if h.stream == nil && d.is(peerEnded|readEnded) {
+		h.clientEnded()
+	}
 	waits := h.Step() != http1.Relay
 	more = l.pumpResponses(c, h) || more
 	switch {

@@ -180,6 +180,7 @@ type frontend struct {
 	ownResponses    ownResponses
 	maintenance503s atomic.Uint64
 	serverless      tally.Responses // to requests that no server had
+	waits           waitCounts
 	protocolHints   [protocolCount]protocolHints
 	serverTLSLog    tally.LogLimiter
 	finalDotLog     tally.LogLimiter

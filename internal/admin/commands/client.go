@@ -75,7 +75,7 @@ func (h *Handler) writeClient(w *bufio.Writer, s *state.Service, address netip.A
 		h.writeRefusal(w, s, address, &found)
 	}
 	h.writeSpeed(w, s, found.Server)
-	if f := h.serviceFacts(s); found.Refusal == "" && (f.Maintenance != "" || f.ErrorShare >= nearlyAll || len(uncertifiedNames(&f)) > 0) {
+	if f := h.serviceFacts(s); found.Refusal == "" && (f.Maintenance != "" || f.ErrorShare >= nearlyAll || f.Abandoned != "" || len(uncertifiedNames(&f)) > 0) {
 		fmt.Fprintf(w, " service_status %s", oneWord(f.Text))
 	}
 	fmt.Fprintln(w)

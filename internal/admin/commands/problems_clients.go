@@ -2,6 +2,7 @@ package commands
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 
@@ -37,6 +38,12 @@ func clientProblem(s *facts.Service) (p facts.Problem, found bool) {
 	case s.ErrorShare >= nearlyAll:
 		p.Kind, p.Text = facts.RequestsFail, fmt.Sprintf("%s%.0f %% of the latest requests failed", notServed, 100*s.ErrorShare)
 		p.Why, p.Fix = "the servers answer with 5xx, or not at all", "check the servers' logs, and what they all depend on"
+	case s.Abandoned != "":
+		p.Kind, p.Text = facts.RequestsHang, "nearly all requests get no response before their clients give up"
+		if p.Severe = s.Abandoned == facts.Critical; p.Severe {
+			p.Text = notServed + p.Text
+		}
+		p.Why, p.Fix = "the servers accept requests, but seem to hang", "check what all servers depend on; response_timeout limits the wait"
 	case s.RefusedShare >= nearlyAll:
 		p.Kind, p.Text = facts.ClientsRefused, fmt.Sprintf("%.0f %% of the latest clients were refused", 100*s.RefusedShare)
 		p.Severe = false // any unwanted client can cause it
@@ -88,9 +95,11 @@ func maintenanceText(v *state.View, s *state.Service) string {
 }
 
 // The series of a service in Handler.outcomeWindow.
-func requestsKey(s *state.Service) history.Key { return history.Key{Service: s.Name, Server: 0} }
-func clientsKey(s *state.Service) history.Key  { return history.Key{Service: s.Name, Server: 1} }
-func choicesKey(s *state.Service) history.Key  { return history.Key{Service: s.Name, Server: 2} }
+func requestsKey(s *state.Service) history.Key   { return history.Key{Service: s.Name, Server: 0} }
+func clientsKey(s *state.Service) history.Key    { return history.Key{Service: s.Name, Server: 1} }
+func choicesKey(s *state.Service) history.Key    { return history.Key{Service: s.Name, Server: 2} }
+func abandonedKey(s *state.Service) history.Key  { return history.Key{Service: s.Name, Server: 3} }
+func widespreadKey(s *state.Service) history.Key { return history.Key{Service: s.Name, Server: 4} }
 
 // outcomes counts the requests that went to the servers of s, and its clients with refusals as
 // errors. Those requests also count as clients: a few kept connections may carry all the traffic.
@@ -157,6 +166,7 @@ func (h *Handler) outcomeCounts() map[history.Key]history.Requests {
 		figures := h.Proxy.Stats(s.Name)
 		all[requestsKey(s)], all[clientsKey(s)] = h.outcomes(s, &figures)
 		all[choicesKey(s)] = h.choices(s, &figures, all[requestsKey(s)])
+		maps.Copy(all, waitSeries(s, h.Proxy.Waits(s.Name)))
 	}
 	return all
 }
@@ -164,6 +174,7 @@ func (h *Handler) outcomeCounts() map[history.Key]history.Requests {
 func (h *Handler) addOutcomeFacts(f *facts.Service, s *state.Service, figures *proxy.ServiceStats) {
 	requests, clients := h.outcomes(s, figures)
 	f.ErrorShare = h.outcomeWindow.LatestErrorShare(requestsKey(s), requests, minJudgedRequests)
+	f.Abandoned = abandonedLevel(&h.outcomeWindow, s, h.Proxy.Waits(s.Name))
 	f.RefusedShare = h.outcomeWindow.LatestErrorShare(clientsKey(s), clients, minJudgedRequests)
 	if onlySelectiveServers(f, h.State.View(), s) {
 		f.RefusedShare = max(f.RefusedShare, h.outcomeWindow.LatestErrorShare(choicesKey(s), h.choices(s, figures, requests), minJudgedRequests))

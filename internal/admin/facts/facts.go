@@ -95,6 +95,8 @@ type Service struct {
 	// absent if the last minute had too few.
 	ErrorShare   float64 `json:"error_share,omitempty"`
 	RefusedShare float64 `json:"refused_share,omitempty"`
+	// Abandoned is present while clients give up on nearly all requests before a response begins.
+	Abandoned Level `json:"abandoned,omitempty"`
 
 	Level         Level `json:"level"`                    // of its worst problem
 	ChecksIgnored bool  `json:"checks_ignored,omitempty"` // all servers fail their checks, and get clients anyway

@@ -75,6 +75,7 @@ const (
 	FixedResponse  Kind = "fixed_response"
 	AllDenied      Kind = "all_denied"
 	RequestsFail   Kind = "requests_fail"
+	RequestsHang   Kind = "requests_hang"
 	ClientsRefused Kind = "clients_refused"
 
 	DiscoveryFailed Kind = "discovery_failed"

@@ -89,3 +89,15 @@ func (w *Window) LatestErrorShare(key Key, present Requests, enough uint64) floa
 	}
 	return 0
 }
+
+// StepsWithErrors returns in how many steps of the window the errors have grown.
+func (w *Window) StepsWithErrors(key Key) (n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i := 1; i < len(w.snapshots); i++ {
+		if w.snapshots[i].counts[key].Errors > w.snapshots[i-1].counts[key].Errors {
+			n++
+		}
+	}
+	return n
+}

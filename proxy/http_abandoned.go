@@ -1,0 +1,84 @@
+package proxy
+
+import (
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"pen/internal/base/inet"
+	"pen/proxy/internal/tally"
+)
+
+// A request to a server that hangs looks like a long poll, until its client gives up. So requests
+// are also counted by how the client's wait ends. These counts are only reported.
+
+// minAbandonedWait excludes clients that half-close after their request, or cancel it at once.
+const minAbandonedWait = time.Second
+
+// Waits counts how the waits for the response heads of a service's servers have ended.
+type Waits struct {
+	Served, ServedMicros       uint64 // with a status below 500, and the sum of these waits
+	Abandoned, AbandonedMicros uint64 // with the client's departure
+	// Widespread counts an abandoned request only if its client differs from the last two that were
+	// counted, so that one or two clients cannot raise it.
+	Widespread uint64
+}
+
+type waitCounts struct {
+	served tally.Responses
+
+	mu        sync.Mutex // guards the rest
+	abandoned Waits
+	latest    [2]netip.Prefix
+}
+
+// Waits returns the counts of a service. It wakes no loop.
+func (p *Proxy) Waits(service string) (w Waits) {
+	if f := p.frontend(service); f != nil {
+		served := f.waits.served.Counts()
+		f.waits.mu.Lock()
+		defer f.waits.mu.Unlock()
+		w = f.waits.abandoned
+		w.Served, w.ServedMicros = served.Total(), served.Micros
+	}
+	return w
+}
+
+func (w *waitCounts) abandon(client netip.Addr, waited time.Duration) {
+	client = inet.Canonical(client)
+	host, _ := client.Prefix(min(client.BitLen(), 64)) // one IPv6 host may use a whole /64
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.abandoned.Abandoned++
+	w.abandoned.AbandonedMicros += uint64(waited.Microseconds())
+	if !slices.Contains(w.latest[:], host) {
+		w.latest[0], w.latest[1] = w.latest[1], host
+		w.abandoned.Widespread++
+	}
+}
+
+// countServed counts the response that has just begun, unless it is too late for its client.
+func (x *httpExchange) countServed() {
+	if t := &x.traces; x.hasTraces() && !t.abandoned && t.response.status < http.StatusInternalServerError {
+		f, _ := t.carrier.servedBy()
+		f.waits.served.Count(t.shard, tally.ClassOf(int(t.response.status)), t.response.began-t.open[0].began)
+	}
+}
+
+// clientEnded counts the oldest request as abandoned if it has been waiting for its server. Only the
+// first call counts: after an HTTP/1 client's EOF, the request stays open until the server acts.
+func (x *httpExchange) clientEnded() {
+	t := &x.traces
+	if t.clientEnded {
+		return
+	}
+	t.clientEnded = true
+	if f, v := t.carrier.servedBy(); v != nil && x.hasTraces() && t.response.status == 0 && !x.InRequest() {
+		if waited := t.meter.now() - t.open[0].began; waited >= minAbandonedWait {
+			t.abandoned = true
+			f.waits.abandon(x.from.addr, waited)
+		}
+	}
+}
