@@ -116,6 +116,7 @@ func TestTheOtherChallengeIsTriedAfterAFailure(t *testing.T) {
 	rig.WriteFile(t, s.dir, "old.pem", rig.Certificate(t))
 	s.start(fmt.Sprintf("listen %s / ssl_certificate old.pem / acme shop.example.com / dummy / service plain / listen 127.0.0.1:%d / http / redirect https", s.https, rig.NewPort(t)))
 	s.sees("certificates", "failures 1 error challenge http-01: connection: ")
+	s.sees("certificates", "next_attempt never failures 0") // the file's
 	s.ca.Await(t, "shop.example.com", nil)
 	c, err := tls.Dial("tcp", s.https, &tls.Config{InsecureSkipVerify: true})
 	if err != nil {
