@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"strings"
 	"syscall"
-	"time"
 )
 
 const nowhere = -1 // as a server's number
@@ -148,7 +147,8 @@ func (w *world) write(l *link) {
 
 func (w *world) read(l *link) {
 	defer l.conn.Close()
-	for r := bufio.NewReaderSize(l.conn, l.size+64); ; {
+	r := bufio.NewReaderSize(l.conn, l.size+64)
+	for answers := 1; ; answers++ {
 		line, err := r.ReadString('\n')
 		if err != nil {
 			w.end(l)
@@ -159,7 +159,7 @@ func (w *world) read(l *link) {
 			return
 		}
 		if l.slow {
-			w.dawdle(2 * time.Duration(l.every) * roundTime)
+			w.awaitRound(l.opened + 2*l.every*answers)
 		}
 	}
 }

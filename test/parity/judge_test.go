@@ -20,7 +20,9 @@ type outcome string
 const (
 	served      outcome = "served"
 	movedAway   outcome = "served after its server failed or was taken out"
+	movedBack   outcome = "served after leaving the emergency server"
 	lostToFault outcome = "lost to a failed server"
+	lostAfter   outcome = "lost just after a server returned"
 	lostToClose outcome = "lost to the operator's close"
 	obeyed      outcome = "command worked"
 
@@ -127,6 +129,8 @@ func (p *plan) judge(m *message) outcome {
 		return served
 	case continues && p.ever(last.server, last.sent-settle, m.arrived, p.endsSessions):
 		return movedAway
+	case continues && p.roles[last.server] == emergency && m.server != last.server:
+		return movedBack // as the reference says of its clients
 	case continues:
 		return broken
 	case m.session && last != nil && last == m.before && last.done && !p.ever(last.server, last.opened-inFlight, last.ended, p.endsSessions):
@@ -164,7 +168,10 @@ func (p *plan) judgeLoss(m *message, server int) outcome {
 		if server != nowhere && server != suspect || !p.ever(suspect, sent-settle, max(sent, m.arrived)+inFlight, failsInService) {
 			continue
 		}
-		if !p.mustAvoid(suspect, m, sent) {
+		switch {
+		case !p.ever(suspect, sent, max(sent, m.arrived)+inFlight, failsInService):
+			return lostAfter
+		case !p.mustAvoid(suspect, m, sent):
 			return lostToFault
 		}
 		result = stuck

@@ -87,6 +87,9 @@ func TestParity(t *testing.T) {
 	for _, seed := range all {
 		slots <- struct{}{}
 		wg.Go(func() { r.playSeed(t, seed); <-slots })
+		if len(all) > cap(slots) {
+			time.Sleep(rounds * roundTime / time.Duration(cap(slots))) // so that their bursts do not coincide
+		}
 	}
 	wg.Wait()
 	t.Logf("%d seeds from %d; failed: %v; played again after a stall: %v\n%s", len(all), all[0], r.failed, r.replayed, r.total)

@@ -203,7 +203,20 @@ func (w *world) rest(d time.Duration) {
 	time.Sleep(d)
 }
 
-// dawdle holds up a slow client or server, but not beyond the last round.
+// awaitRound holds up a slow client until a round, or the last one, has begun.
+func (w *world) awaitRound(round int) {
+	for w.ctx.Err() == nil {
+		w.mu.Lock()
+		left := min(round, rounds-1) - w.round
+		w.mu.Unlock()
+		if left <= 0 {
+			return
+		}
+		time.Sleep(time.Duration(left) * roundTime)
+	}
+}
+
+// dawdle holds up a slow server, but not beyond the last round.
 func (w *world) dawdle(d time.Duration) {
 	select {
 	case <-time.After(d):
