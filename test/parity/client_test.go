@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"strings"
 	"syscall"
+	"time"
 )
 
 const nowhere = -1 // as a server's number
@@ -24,6 +25,7 @@ type message struct {
 	id     int
 	before *message // the client's previous one
 	sent   int      // round
+	sentAt time.Time
 
 	server  int
 	via     netip.AddrPort // the sender, as the server saw it
@@ -85,7 +87,7 @@ func (w *world) dial(from netip.Addr, to *proxy, port uint16) (net.Conn, error) 
 func (w *world) newMessage(c *client) *message {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	m := &message{id: len(w.messages), before: c.last, sent: w.round, server: nowhere}
+	m := &message{id: len(w.messages), before: c.last, sent: w.round, sentAt: time.Now(), server: nowhere}
 	if c.session && c.last != nil && c.last.ended == rounds {
 		m.link = c.last.link
 	} else {

@@ -142,8 +142,7 @@ func (r *run) attempt(t *testing.T, seed uint64, final bool) (again bool) {
 	if len(failures) == 0 {
 		return false
 	}
-	first := failures[0].round
-	delay := slices.Max(w.delays[max(first-phase, 0):min(first+phase, rounds)])
+	delay := w.delayNear(failures[0].round)
 	t.Logf("\n%s%slongest delay of a round near the first failure: %v\npen's log; round 0 began at %s:\n%s",
 		summary(failures), counts, delay.Round(time.Millisecond), began.UTC().Format(time.TimeOnly), w.pen().process.Log())
 	if delay < stall || final {

@@ -170,6 +170,10 @@ func (s *server) recordArrival(line string, from netip.AddrPort) {
 		m.garbled = m.garbled || m.server != nowhere || line != m.text()
 		m.server, m.via, m.arrived = s.number, from, s.round
 		m.done = m.deaf && (!s.udp() || !s.hangs.Load())
+		if s.udp() && s.events[m.sent] == burst {
+			// Health checks queue behind a burst, which the heartbeat does not notice.
+			s.delays[m.sent] = max(s.delays[m.sent], time.Since(m.sentAt))
+		}
 	}
 }
 

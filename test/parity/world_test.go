@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -52,12 +53,12 @@ type world struct {
 	lastAddr netip.Addr
 	lastPort uint16
 	commands []finding
-	planned  time.Duration         // what this round has waited on purpose
-	delays   [rounds]time.Duration // how much longer each round took
+	planned  time.Duration // what this round has waited on purpose
 
 	mu       sync.Mutex // guards the rest, with all messages and links
 	round    int
-	messages []*message // by id; each of pen's is followed by its twin
+	delays   [rounds]time.Duration // how much longer than planned each round took
+	messages []*message            // by id; each of pen's is followed by its twin
 }
 
 func (w *world) pen() *proxy  { return w.proxies[0] }
@@ -163,7 +164,9 @@ func (w *world) play() {
 		}
 		w.sendDuring(w.events[round], due)
 		w.endRound()
-		w.delays[round] = time.Since(began) - w.planned
+		w.mu.Lock()
+		w.delays[round] = max(w.delays[round], time.Since(began)-w.planned)
+		w.mu.Unlock()
 	}
 	close(w.played)
 	for range 10 {
@@ -195,6 +198,13 @@ func (w *world) endRound() {
 		w.awaitHeartbeat(p)
 	}
 	w.rest(roundTime)
+}
+
+// delayNear returns the longest delay within a phase of a round.
+func (w *world) delayNear(round int) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Max(w.delays[max(round-phase, 0):min(round+phase, rounds)])
 }
 
 // rest makes the round longer.
