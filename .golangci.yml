@@ -61,6 +61,9 @@ linters:
           list-mode: lax
           allow: [pen/cluster, pen/internal/base, pen/state]
           deny: [{pkg: pen, desc: "the daemon connects proxy, cluster and vip"}]
+        succession: # pure rules: no clock, lock, I/O or raft
+          files: ["**/cluster/internal/succession/*.go", "!$test"]
+          allow: [cmp, errors, slices, pen/cluster/internal/election]
         vip:
           files: ["**/vip/*.go", "!$test"]
           list-mode: lax

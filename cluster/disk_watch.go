@@ -80,7 +80,7 @@ func (t *Transfers) resign(ctx context.Context, c *raftCore, f *storage.Fault) {
 	if !hasMajority(len(all), t.countAbleVoters(c, all)) {
 		return
 	}
-	to, err := t.chooseSuccessor(c, "")
+	to, err := t.chooseSuccessor(c, transferPlan{})
 	if err != nil {
 		return
 	}

@@ -106,8 +106,11 @@ func (n nodeReport) capacity() election.Capacity {
 	return election.Capacity{All: n.Eligible, Addresses: n.Capacity}
 }
 
-// couldHold reports whether the node could hold an address, if only as the last resort.
-func (n nodeReport) couldHold() bool { return n.LastResort || !n.capacity().IsZero() }
+// isProspect reports whether the node may be able to hold an address, if only as the last resort. One
+// without settings cannot tell until it has a leader.
+func (n nodeReport) isProspect() bool {
+	return (n.LastResort || !n.capacity().IsZero()) && n.Standing != Failing || n.Why == NoSettings
+}
 
 // AwaitReports waits until every other node has reported again or counts as dead, which takes
 // reportLifetime at most. An earlier report may be the last of a dead node.

@@ -258,7 +258,10 @@ func TestMessages(t *testing.T) {
 	say(n.Drain(t.Context(), "ann", "127.0.0.1"), `"127.0.0.1" could be`, c.peers[0].Addr.String(), "give the address with its port")
 	to := (h + 1) % 3
 	c.nodes[to].Self.SetEligible(false, "no carrier")
-	await(t, "it to be told", 2*time.Second, func() bool { o, _ := n.Transfers.capacityOf(c.nodes[to].ID()); return o.IsZero() })
+	await(t, "it to be told", 2*time.Second, func() bool {
+		o, _ := n.Transfers.situation(n.core.Load()).CapacityOf(c.nodes[to].ID())
+		return o.IsZero()
+	})
 	say(n.Transfer(t.Context(), fmt.Sprint("lb", to)), fmt.Sprintf("transfer to lb%d (127.0.0.1): no carrier", to))
 
 	c.kill((h + 1) % 3)

@@ -124,10 +124,8 @@ func (t *peerTable) record(h transport.Hello, r nodeReport, now time.Time) (was 
 	return was
 }
 
-// inBackoff reports whether a transfer to a node has failed recently.
-func (t *peerTable) inBackoff(id string, now time.Time) bool {
-	return now.Before(t.stored(id).backoffUntil)
-}
+// inBackoff reports whether a transfer to the node has failed recently.
+func (p peer) inBackoff(now time.Time) bool { return now.Before(p.backoffUntil) }
 
 // clearBackoffs ends all backoffs.
 func (t *peerTable) clearBackoffs() { t.updateAll(func(p *peer) { p.backoffUntil = time.Time{} }) }

@@ -14,14 +14,14 @@ func TestBackoffEnds(t *testing.T) {
 	peers.update(failed, func(p *peer) { p.backoffUntil = now.Add(time.Second) })
 	peers.forgetReports() // as at a restart of raft
 	switch {
-	case !peers.inBackoff(failed.String(), now):
+	case !peers.stored(failed.String()).inBackoff(now):
 		t.Error("no backoff after a failed transfer")
-	case peers.inBackoff(other.String(), now), peers.inBackoff("", now):
+	case peers.stored(other.String()).inBackoff(now), peers.stored("").inBackoff(now):
 		t.Error("a backoff for another node")
-	case peers.inBackoff(failed.String(), now.Add(time.Second)):
+	case peers.stored(failed.String()).inBackoff(now.Add(time.Second)):
 		t.Error("a backoff after its time")
 	}
-	if peers.clearBackoffs(); peers.inBackoff(failed.String(), now) {
+	if peers.clearBackoffs(); peers.stored(failed.String()).inBackoff(now) {
 		t.Error("a backoff after a successful transfer")
 	}
 }

@@ -52,8 +52,8 @@ func (n *Node) permitRestart(ctx context.Context, c *raftCore, who ident.ID) (er
 		return errors.New(why)
 	}
 	// A holder without a successor could not use the permit, and would keep it from the others.
-	if who == s.Self && n.Transfers.wouldServe() {
-		if _, err := n.Transfers.chooseSuccessor(c, ""); err != nil {
+	if who == s.Self && n.Transfers.situation(c).WouldServe() {
+		if _, err := n.Transfers.chooseSuccessor(c, transferPlan{}); err != nil {
 			return fmt.Errorf("transfer: %w", err)
 		}
 	}

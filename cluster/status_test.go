@@ -67,7 +67,10 @@ func healthyIsQuiet(t *testing.T) {
 			c.propose(i, i)
 		}
 		to := (h + 1) % 3
-		await(t, "a successor", 5*time.Second, func() bool { o, _ := c.nodes[h].Transfers.capacityOf(c.nodes[to].ID()); return !o.IsZero() })
+		await(t, "a successor", 5*time.Second, func() bool {
+			o, _ := c.nodes[h].Transfers.situation(c.nodes[h].core.Load()).CapacityOf(c.nodes[to].ID())
+			return !o.IsZero()
+		})
 		if err := c.nodes[h].Transfer(t.Context(), fmt.Sprint("lb", to)); err != nil {
 			t.Fatal(err)
 		}

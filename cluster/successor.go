@@ -1,98 +1,26 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"slices"
 	"strings"
 	"time"
 
 	"pen/cluster/internal/election"
+	"pen/cluster/internal/succession"
 	"pen/internal/base/wait"
 )
 
-// chooseSuccessor validates the successor to, or picks the best one if to is empty. It refuses a
-// node that can hold fewer addresses, which would hand them back, unless this node is exiting.
-func (t *Transfers) chooseSuccessor(c *raftCore, to string) (string, error) {
-	s, _ := t.criteria(c)
-	if s.MustMove = true; t.exiting.Load() {
-		s.Own = election.Capacity{}
+// chooseSuccessor validates the plan's successor, or picks the best one if it names none. A node
+// that is exiting accepts any that can hold an address.
+func (t *Transfers) chooseSuccessor(c *raftCore, plan transferPlan) (string, error) {
+	s, anyCapacity := t.situation(c), plan.anyCapacity || t.exiting.Load()
+	if plan.to != "" {
+		return plan.to, s.Accepts(plan.to, anyCapacity)
 	}
-	if to == "" {
-		best := t.successor(c)
-		if !s.Prefers(best.Capacity) {
-			return "", ErrNoCandidate
-		}
-		return best.ID, nil
+	if best := s.Best().ID; s.Accepts(best, anyCapacity) == nil {
+		return best, nil
 	}
-	if capacity, why := t.capacityOf(to); !s.Prefers(capacity) {
-		return "", errors.New(cmp.Or(why, "not eligible"))
-	}
-	return to, nil
-}
-
-// capacityOf returns how many of the addresses another node could hold, and why not all.
-func (t *Transfers) capacityOf(id string) (election.Capacity, string) {
-	least := election.Capacity{Addresses: 1} // the least that is better than no holder
-	switch p, drained := t.peers.get(id), t.replica.view().Drained(id); {
-	case (drained || p.LastResort) && t.returnsTo(p):
-		return least, p.Why
-	case drained:
-		return election.Capacity{}, "drained"
-	case !p.alive():
-		return election.Capacity{}, "it does not answer"
-	case p.hello.Witness:
-		return election.Capacity{}, "witness"
-	case p.LastResort && t.holdsNothing() && (p.Standing != Failing || !t.wouldServe()):
-		return least, p.Why
-	default:
-		return p.capacity(), p.Why
-	}
-}
-
-// holdsNothing reports whether this node, as the leader, would leave all addresses unserved.
-func (t *Transfers) holdsNothing() bool {
-	c := t.core.Load()
-	if c == nil {
-		return false
-	}
-	s, _ := t.criteria(c)
-	return s.Own.IsZero()
-}
-
-// successorMaxLag is how many entries a successor may be behind. It must receive them before it can
-// lead, and no node has the address meanwhile.
-const successorMaxLag = 1024
-
-// successor returns the best node to transfer to: by capacity, then by being up to date and
-// connected, then by standing, then by rank. It returns the zero Candidate if there is none.
-func (t *Transfers) successor(c *raftCore) election.Candidate {
-	return t.successorExcept(c, func(string, time.Time) bool { return false })
-}
-
-// successorExcept is successor without the nodes for which not returns true.
-func (t *Transfers) successorExcept(c *raftCore, not func(id string, now time.Time) bool) (best election.Candidate) {
-	last, now := c.raft.LastIndex(), time.Now()
-	for _, id := range election.Voters(c.raft) {
-		if id == c.id || not(id, now) {
-			continue
-		}
-		capacity, _ := t.capacityOf(id)
-		if capacity.IsZero() {
-			continue
-		}
-		h := t.peers.get(id)
-		slow := h.Applied+successorMaxLag < last || !c.peers.connected(id)
-		o := election.Candidate{ID: id, Capacity: capacity, Lagging: slow, Doubt: int(h.Standing), Rank: h.rank()}
-		if capacity.All && t.returnsTo(h) {
-			o.Doubt = -1
-		}
-		if best.ID == "" || o.Compare(best) < 0 {
-			best = o
-		}
-	}
-	return best
+	return "", ErrNoCandidate
 }
 
 // readySuccessor waits until a node is ready to take the address that this leader can not hold, and
@@ -108,10 +36,10 @@ func (t *Transfers) readySuccessor(ctx context.Context, c *raftCore, best string
 		leads:         func() bool { return c.elector.Lease().Valid },
 		isReady:       isReady,
 		other: func() election.Candidate {
-			return t.successorExcept(c, func(id string, now time.Time) bool { return !isReady(id) || t.peers.inBackoff(id, now) })
+			return t.situation(c).BestExcept(func(n succession.Node) bool { return !isReady(n.ID) || n.InBackoff })
 		},
 	}
-	capacity, _ := t.capacityOf(best)
+	capacity, _ := t.situation(c).CapacityOf(best)
 	to := w.run(ctx, election.Candidate{ID: best, Capacity: capacity})
 	if to == "" {
 		t.policy.nobodyReady.Store(term)
@@ -154,10 +82,10 @@ func (w successorWait) run(ctx context.Context, best election.Candidate) string 
 
 // succeedsHolder reports whether this node leads by a transfer from the last holder, and has not
 // held the addresses since. A detour passes on only the leadership.
-func (t *Transfers) succeedsHolder() bool {
+func (t *Transfers) succeedsHolder(lastHeld tenure) bool {
 	own := t.leaders.record.load().own
-	return strings.HasPrefix(own.Reason, ChangeTransfer) && !strings.HasSuffix(own.Reason, detourReason) &&
-		own.Term == t.self.status.load().lastHeld.Term+1
+	return strings.HasPrefix(own.Reason, ChangeTransfer) && !strings.HasSuffix(own.Reason, succession.DetourReason) &&
+		own.Term == lastHeld.Term+1
 }
 
 // HasSuccessor reports whether another node leads in a term after the given one. It also works
@@ -175,15 +103,5 @@ func (t *Transfers) HasSuccessor(term uint64) bool {
 func (t *Transfers) SuccessorHolds(term uint64) bool {
 	return t.HasSuccessor(term) && t.peers.anyAlive(func(p peer) bool {
 		return p.Leadership != nil && p.Leadership.Term > term && p.Holder != nil && p.Holder.Holding
-	})
-}
-
-// HasPossibleHolder reports whether another voter is alive that is neither drained nor a witness,
-// whether or not it is eligible right now.
-func (t *Transfers) HasPossibleHolder() bool {
-	c := t.core.Load()
-	return c != nil && slices.ContainsFunc(election.Voters(c.raft), func(id string) bool {
-		p := t.peers.get(id)
-		return id != c.id && p.alive() && !p.hello.Witness && !t.replica.view().Drained(id)
 	})
 }

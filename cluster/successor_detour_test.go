@@ -41,7 +41,7 @@ func TestDetourGivesADrainedNodeNoAddresses(t *testing.T) {
 		leader.Self.SetHolderStatus(HolderStatus{})
 		leader.Self.SetEligible(false, "check down")
 		restsAt(t, drained)
-		if drained.Transfers.TakesBack() {
+		if drained.Transfers.Claim().OverridesDrain {
 			t.Error("the drained node would take the addresses")
 		}
 	})

@@ -20,10 +20,10 @@ func TestImpairedNodeIsTheLastResort(t *testing.T) {
 		impaired, down := c.nodes[(h+1)%3], c.nodes[(h+2)%3]
 		impaired.Self.SetImpaired("its firewall drops the service")
 		down.Self.SetEligible(false, "check down")
-		await(t, "the leader to be told", 2*time.Second, func() bool { return c.nodes[h].Transfers.successor(c.nodes[h].core.Load()).ID == "" })
+		await(t, "the leader to be told", 2*time.Second, func() bool { return c.nodes[h].Transfers.situation(c.nodes[h].core.Load()).Best().ID == "" })
 		c.nodes[h].Self.SetEligible(false, "check down")
 		await(t, "the impaired node to lead", 5*time.Second, func() bool { return impaired.Lease().Valid })
-		if impaired.Transfers.HasBetterHolder() {
+		if impaired.Transfers.Claim().Outdone {
 			t.Error("it would not take the addresses")
 		}
 	})

@@ -1,16 +1,15 @@
 package cluster
 
-// Where a provider moves the addresses, a node may lead and still not get their traffic. The
-// provider then goes on sending it to the last holder, which can serve without the provider's API.
+import "pen/cluster/internal/succession"
 
-// Standing is how a node has fared with the provider. The lesser one is the better successor.
-type Standing uint8
+// Standing is how a node has fared with the provider that moves the addresses.
+type Standing = succession.Standing
 
-// The standings. Without a provider every node is Trusted.
+// The standings. The caller also impairs a node that is Failing.
 const (
-	Trusted  Standing = iota
-	Unproven          // it is eligible although its last take or check has failed; it does not preempt
-	Failing           // it is known to fail now; the caller also impairs it
+	Trusted  = succession.Trusted
+	Unproven = succession.Unproven
+	Failing  = succession.Failing
 )
 
 // SetStanding sets this node's standing.
@@ -33,33 +32,4 @@ func (s *Self) recordTenure(t tenure) {
 			own.lastHeld = t
 		}
 	})
-}
-
-// isStranded reports whether the provider keeps this node from holding any address.
-func (own ownStatus) isStranded() bool { return own.standing == Failing && !own.holder.Holding }
-
-// returnsTo reports whether this leader is stranded, and p is the last holder and could serve
-// again. p must know that itself, or it would pass the addresses straight back.
-func (t *Transfers) returnsTo(p peer) bool {
-	own := t.self.status.load()
-	return own.isStranded() && p.alive() && p.couldHold() && own.lastHeld.Node == p.hello.Node && p.LastHeld == own.lastHeld
-}
-
-// TakesBack reports whether this node should take the addresses although it is drained: it was
-// their last holder, and the provider refuses the nodes that were to relieve it. Or it was drained
-// while they were on their way to it, and so is their holder in all but name.
-func (t *Transfers) TakesBack() bool {
-	c := t.core.Load()
-	return c != nil && (t.isUnrelieved(c) || t.succeedsHolder()) && !t.HasBetterHolder()
-}
-
-func (t *Transfers) isUnrelieved(c *raftCore) bool {
-	return t.self.status.load().lastHeld.Node == parseID(c.id) && t.peers.anyAlive(func(p peer) bool { return p.Standing == Failing })
-}
-
-// wouldServe reports whether this leader holds addresses, or tries to unless it finds a successor.
-func (t *Transfers) wouldServe() bool {
-	c, own := t.core.Load(), t.self.status.load()
-	capacity, _ := t.self.capacity(own)
-	return own.holder.Holding || c != nil && !capacity.IsZero() && (!t.replica.view().Drained(c.id) || t.isUnrelieved(c))
 }

@@ -49,7 +49,7 @@ func TestAddressesReturnToTheLastHolder(t *testing.T) {
 		last.failAtProvider()
 		unproven.failAtProvider()
 		restsAt(t, last)
-		if !last.Transfers.TakesBack() {
+		if !last.Transfers.Claim().OverridesDrain {
 			t.Error("the drained node would not serve")
 		}
 		trusted.Self.SetStanding(Unproven)

@@ -105,8 +105,8 @@ func (t *Transfers) transferLeadership(ctx context.Context, c *raftCore, plan tr
 	if plan.to == c.id {
 		return nil
 	}
-	if capacity, _ := t.capacityOf(plan.to); !plan.detour && (!plan.anyCapacity || capacity.IsZero()) {
-		if plan.to, err = t.chooseSuccessor(c, plan.to); err != nil {
+	if !plan.detour {
+		if plan.to, err = t.chooseSuccessor(c, plan); err != nil {
 			return err
 		}
 	}

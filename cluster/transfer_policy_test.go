@@ -26,7 +26,7 @@ func TestSuccessorAfterAFailure(t *testing.T) {
 		{name: "it was given away a moment ago", notBefore: now.Add(time.Second), best: "a", another: "b"},
 	} {
 		p := transferPolicy{notBefore: c.notBefore}
-		if got := p.successor(now, c.best, c.inBackoff, c.serves, func() string { return c.another }); got != c.want {
+		if got := p.successor(now, c.best, c.inBackoff, c.serves, c.another); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}

@@ -62,7 +62,7 @@ func TestIneligibleLeader(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.hb = 2 * time.Second
 		h := c.form()
-		await(t, "a successor", 5*time.Second, func() bool { return c.nodes[h].Transfers.successor(c.nodes[h].core.Load()).ID != "" })
+		await(t, "a successor", 5*time.Second, func() bool { return c.nodes[h].Transfers.situation(c.nodes[h].core.Load()).Best().ID != "" })
 		c.releaseOnRequest(h)
 		start := time.Now()
 		c.nodes[h].Self.SetEligible(false, "ending its last term")

@@ -72,10 +72,10 @@ func TestImpairedLeaderDoesNotWaitForASilentNode(t *testing.T) {
 		c.propose(at, 1)
 		leader := c.nodes[at]
 		leader.Self.SetImpaired("reaches no server of service web")
-		if !leader.Transfers.HasBetterHolder() {
+		if !leader.Transfers.Claim().Outdone {
 			t.Fatal("the other node is not even waited for")
 		}
-		await(t, "the leader may hold the address", c.hb*3/2, func() bool { return !leader.Transfers.HasBetterHolder() })
+		await(t, "the leader may hold the address", c.hb*3/2, func() bool { return !leader.Transfers.Claim().Outdone })
 	})
 }
 
@@ -93,11 +93,11 @@ func TestImpairedSurvivorDoesNotWaitForItsSilentPeer(t *testing.T) {
 		survivor := c.nodes[1-at]
 		survivor.Self.SetImpaired("reaches no server of service web")
 		time.Sleep(time.Second)
-		if !survivor.Transfers.HasBetterHolder() {
+		if !survivor.Transfers.Claim().Outdone {
 			t.Fatal("the living holder is not the better one")
 		}
 		network.Partition(func(netip.Addr, netip.Addr) bool { return true })
-		await(t, "the survivor may hold the address", c.hb*3/2, func() bool { return !survivor.Transfers.HasBetterHolder() })
+		await(t, "the survivor may hold the address", c.hb*3/2, func() bool { return !survivor.Transfers.Claim().Outdone })
 	})
 }
 

@@ -77,7 +77,7 @@ func NewOwner(c Config) *Owner {
 }
 
 func (o *Owner) mayBeginTerm() bool {
-	return (o.cfg.Hesitates == nil || !o.cfg.Hesitates()) && o.canHold() && (!o.isDrained() || o.transfers.TakesBack())
+	return (o.cfg.Hesitates == nil || !o.cfg.Hesitates()) && o.mayTake(o.isDrained())
 }
 
 func (o *Owner) beforeServe(term uint64) {

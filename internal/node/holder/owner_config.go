@@ -115,9 +115,7 @@ type clusterSelf interface {
 type transfers interface {
 	HasSuccessor(term uint64) bool
 	SuccessorHolds(term uint64) bool
-	HasBetterHolder() bool
-	HasPossibleHolder() bool
-	TakesBack() bool
+	Claim() cluster.Claim
 	MoveCooldownEnd() time.Time
 	ToBetterHolder(ctx context.Context, to cluster.ID, why string) error
 }

@@ -117,11 +117,18 @@ func (o *Owner) readiness() Readiness {
 }
 
 // canHold reports whether this node could take the addresses, drained or not.
-func (o *Owner) canHold() bool {
+func (o *Owner) canHold() bool { return o.mayTake(false) }
+
+// mayTake reports whether this node should take the addresses once it has the lease.
+func (o *Owner) mayTake(drained bool) bool {
 	// Report here too: with stale information the leader's loop would transfer the addresses away
 	// for a reason that no longer holds.
 	r := o.reportReadiness()
-	return r.Eligible() || r.MayAcquire(o.transfers.HasBetterHolder(), o.transfers.HasPossibleHolder())
+	if r.Eligible() && !drained {
+		return true
+	}
+	claim := o.transfers.Claim()
+	return (r.Eligible() || r.MayAcquire(claim.Outdone, claim.Contested)) && (!drained || claim.OverridesDrain)
 }
 
 func (o *Owner) isDrained() bool { return o.node.View().Drained(o.node.ID()) }

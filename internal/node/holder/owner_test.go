@@ -85,9 +85,7 @@ func (*surroundings) ReleaseMessage(uint64) []byte                             {
 func (*surroundings) ReleaseConns() []cluster.ReleaseConn                      { return nil }
 func (*surroundings) Undrain(context.Context, string, string) error            { return nil }
 func (*surroundings) DiskFault() error                                         { return nil }
-func (*surroundings) HasBetterHolder() bool                                    { return false }
-func (*surroundings) TakesBack() bool                                          { return false }
-func (*surroundings) HasPossibleHolder() bool                                  { return true }
+func (*surroundings) Claim() cluster.Claim                                     { return cluster.Claim{Contested: true} }
 func (*surroundings) MoveCooldownEnd() time.Time                               { return time.Time{} }
 func (*surroundings) ToBetterHolder(context.Context, cluster.ID, string) error { return nil }
 func (*surroundings) PeerEvidence() cluster.PeerEvidence                       { return cluster.PeerEvidence{} }

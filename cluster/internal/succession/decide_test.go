@@ -1,0 +1,129 @@
+package succession
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"pen/cluster/internal/election"
+	"pen/test/racedetector"
+)
+
+// fewFaults bounds the worlds that also get a cut link, or run under the race detector.
+const fewFaults = 4
+
+// worlds yields each cluster in which node 0 can lead, with its number of faults.
+func worlds() iter.Seq2[world, int] {
+	all, faultsOf := machines(), []int{}
+	for _, m := range all {
+		faultsOf = append(faultsOf, len(m.faults()))
+	}
+	return func(yield func(world, int) bool) {
+		for i := range len(all) * len(all) * len(all) {
+			a, b, c := i%len(all), i/len(all)%len(all), i/len(all)/len(all)
+			faults, cuts := faultsOf[a]+faultsOf[b]+faultsOf[c], [][2]int{{}, {0, 1}, {0, 2}, {1, 2}}
+			if all[a].dead || all[b].dead && all[c].dead || faults > fewFaults && racedetector.Enabled {
+				continue
+			}
+			if faults > fewFaults || all[b].dead || all[c].dead {
+				cuts = cuts[:1]
+			}
+			for _, cut := range cuts {
+				for _, w := range []world{{holding: true}, {}, {lastHolder: 1}, {lastHolder: 2}} {
+					w.nodes, w.cut = [3]machine{all[a], all[b], all[c]}, cut
+					if possible := !w.nodes[w.lastHolder].witness && (!w.holding || all[a].addresses > 0); possible && !yield(w, faults) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// outcome lets w settle, and judges the result.
+func outcome(w world) string {
+	held := w.holding
+	if !w.settle() {
+		return "wrong: the leadership circles"
+	}
+	served, result := 0, "nobody could serve"
+	if w.holding {
+		served, result = w.nodes[w.leader].addresses, "the best node serves"
+	}
+	for i, m := range w.nodes {
+		unrelieved := held && !w.holding && i == w.lastHolder
+		switch {
+		case m.addresses <= served, m.drained && !unrelieved, m.refused && i != w.lastHolder:
+		case m.badDisk:
+			// "A cluster node whose disk has failed for two seconds is not eligible"
+			result = "exception: the better node has a failed disk"
+		case w.holding && !w.hears(w.leader, i):
+			// "An impaired holder that still serves some clients compares itself only with the nodes that it hears."
+			result = "exception: the holder does not hear the better node"
+		case w.holding && m.impaired:
+			// An impaired node "gets the addresses only if no healthy node can hold them".
+			result = "exception: the better node is impaired"
+		case w.holding:
+			return "wrong: another node could hold more"
+		case !w.hears(w.leader, i) && w.nodes[3-i-w.leader].badDisk:
+			// As above: the third node is not eligible.
+			result = "exception: a detour would need a node with a failed disk"
+		case !w.hears(w.leader, i) && (m.standing == Failing || m.drained):
+			// The manual has no such exception. It takes a cut link and a provider that refuses all others.
+			result = "gap: no detour leads to a last holder that is drained or refused"
+		default:
+			return "wrong: no node serves"
+		}
+	}
+	return result
+}
+
+func TestEverySituation(t *testing.T) {
+	type tally struct {
+		count, faults int
+		simplest      world
+	}
+	outcomes := map[string]*tally{}
+	for w, faults := range worlds() {
+		name := outcome(w)
+		o := outcomes[name]
+		if o == nil {
+			o = &tally{faults: faults, simplest: w}
+			outcomes[name] = o
+		}
+		if o.count++; faults < o.faults {
+			o.faults, o.simplest = faults, w
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(outcomes)) {
+		t.Logf("%s: %d, such as %v", name, outcomes[name].count, &outcomes[name].simplest)
+		if strings.HasPrefix(name, "wrong") {
+			t.Fail()
+		}
+	}
+}
+
+func TestDetailsOfADecision(t *testing.T) {
+	one := election.Capacity{Addresses: 1}
+	for _, c := range []struct {
+		name   string
+		change func(*Situation)
+		want   Decision
+	}{
+		{"all is well", func(*Situation) {}, Decision{Action: Hold}},
+		{"preemption", func(s *Situation) { s.PreemptionDue = true }, Decision{Action: Transfer, To: "1", Instead: "1", Why: "another has a better priority"}},
+		{"unlisted", func(s *Situation) { s.Self.Unlisted = true }, Decision{Action: Transfer, To: "1", Instead: "1", Why: "not listed any more"}},
+		{"a gain", func(s *Situation) { s.Self.Capacity = one }, Decision{Action: Transfer, To: "1", Instead: "1", Gain: true}},
+		{"a gain in the cooldown", func(s *Situation) { s.Self.Capacity, s.InCooldown = one, true }, Decision{Action: Hold}},
+		{"a backoff", func(s *Situation) { s.Self.Drained, s.Others[0].InBackoff = true, true }, Decision{Action: Transfer, To: "1", Instead: "2", Why: "drained", Urgent: true}},
+		{"no successor", func(s *Situation) { s.Self.Drained, s.Others = true, nil }, Decision{Action: Wait}},
+	} {
+		w := world{nodes: [3]machine{{addresses: 2}, {addresses: 2}, {addresses: 2}}, holding: true}
+		s := w.situation()
+		if c.change(&s); s.Decide() != c.want {
+			t.Errorf("%s: got %+v, want %+v", c.name, s.Decide(), c.want)
+		}
+	}
+}

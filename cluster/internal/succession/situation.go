@@ -1,0 +1,86 @@
+// Package succession decides which node should hold the addresses. Its rules are functions of one
+// Situation: no clock, lock or I/O. A mistake here can leave no holder, but cannot make two, since
+// only the lease permits a node to hold.
+package succession
+
+import (
+	"slices"
+
+	"pen/cluster/internal/election"
+)
+
+// Standing is how a node has fared with the provider that moves the addresses. The lesser one is the
+// better successor.
+type Standing uint8
+
+// The standings. Without a provider every node is Trusted.
+const (
+	Trusted  Standing = iota
+	Unproven          // it is eligible although its last take or check has failed; it does not preempt
+	Failing           // it is known to fail now, and is also impaired
+)
+
+// Situation is all that the rules read: what the leader knows at one moment.
+type Situation struct {
+	Self   Leader
+	Others []Node
+
+	InCooldown    bool // the addresses have recently moved to gain capacity
+	PreemptionDue bool // the best successor has outranked the leader for the delay of `preempt`
+	Unresponsive  bool // no successor responds, although its last report may still be valid
+}
+
+// Leader is the node that decides.
+type Leader struct {
+	Capacity election.Capacity // whatever its Fault
+	Why      string            // why that is not all addresses
+	Fault    string            // a failed disk or an impairment; empty: none
+	Standing Standing
+
+	Holding        bool
+	Drained        bool
+	Witness        bool
+	Unlisted       bool // `peers` no longer names it
+	LastHolder     bool // no node has held the addresses after it
+	SucceedsHolder bool // the last holder has transferred to it, and it has not held since
+}
+
+// Node is another node, by its last report.
+type Node struct {
+	ID       string
+	Capacity election.Capacity // what it offers: nothing if it has a fault
+	Why      string            // why that is not all addresses
+	Standing Standing
+	Rank     election.Rank
+
+	Voter      bool
+	Alive      bool
+	Drained    bool
+	LastResort bool // it offers nothing only because it is impaired
+	LastHolder bool // it and the leader agree that no node has held the addresses after it
+	Lagging    bool // it is far behind, or there is no connection to it
+	InBackoff  bool // a transfer to it has just failed
+	DiskStuck  bool
+	Leaseless  bool // it serves without a lease: by anycast, or without virtual addresses
+
+	Prospect  bool     // it may be able to hold addresses
+	Prospects []string // the prospects that it hears
+}
+
+// Node returns the node with that id. One that is unknown is not alive.
+func (s Situation) Node(id string) Node {
+	return s.find(func(n Node) bool { return n.ID == id })
+}
+
+// find returns the first of the other nodes that matches, or the zero Node.
+func (s Situation) find(match func(Node) bool) Node {
+	if i := slices.IndexFunc(s.Others, match); i >= 0 {
+		return s.Others[i]
+	}
+	return Node{}
+}
+
+// liveVoter returns the id of the first live voter that matches, or "".
+func (s Situation) liveVoter(match func(Node) bool) string {
+	return s.find(func(n Node) bool { return n.Voter && n.Alive && match(n) }).ID
+}
