@@ -1,5 +1,11 @@
 package proxy
 
+import "time"
+
+// serverFlushTime is how long CloseServer lets buffered data be delivered. A slow or vanished client
+// would otherwise keep the server in use for minutes.
+const serverFlushTime = 300 * time.Millisecond
+
 // CloseConnection closes the connection in a slot at once. It reports whether there was one.
 func (p *Proxy) CloseConnection(service string, slot int) bool {
 	f := p.frontend(service)
@@ -11,14 +17,32 @@ func (p *Proxy) CloseConnection(service string, slot int) bool {
 }
 
 // CloseServer closes all connections to the server with that index, and returns how many of them
-// had a client.
+// had a client. It waits for their end, for about serverFlushTime at most.
 func (p *Proxy) CloseServer(service string, index int) int {
 	f := p.frontend(service)
 	if f == nil {
 		return 0
 	}
 	_, clients := endConns(p.engine, f, func(c *ConnStats) bool { return c.Server == index })
+	if p.engine.forEachClosing(f, index, func(*loopConn) {}) > 0 {
+		time.Sleep(serverFlushTime)
+		p.engine.forEachClosing(f, index, func(c *loopConn) { c.loop.abort(c.conn) })
+	}
 	return clients
+}
+
+// forEachClosing calls do for the connections to a server that only deliver their last data, and
+// returns their number.
+func (e *engine) forEachClosing(f *frontend, server int, do func(*loopConn)) (n int) {
+	for _, here := range e.forEachConn(f, func(c *loopConn, r *iterResult) {
+		if c.phase == phaseClosing && c.server != nil && c.server.Index() == server {
+			r.all++
+			do(c)
+		}
+	}) {
+		n += here.all
+	}
+	return n
 }
 
 // CloseConnections closes the client connections that match, and returns their number.
