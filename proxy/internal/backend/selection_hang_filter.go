@@ -38,6 +38,10 @@ type hangFilter struct {
 	now               state.Time // 0: no server is known to respond, so hanging ones are not skipped
 	maxConnects       int64      // pending connects allowed to a server that is not accepting
 	notAcceptingSince state.Time // a server with no accept after this time is not accepting
+
+	// spared always passes. Other loops change the counters meanwhile, and may lift every server
+	// above a mean.
+	spared *Server
 }
 
 // noHangFilter accepts every server.
@@ -78,7 +82,20 @@ func (s *Service) hangFilterFor(cfg *serviceConfig, client netip.Addr, now state
 	if servers > 0 {
 		limits.maxUnanswered = sum / servers
 	}
+	limits.spared = cfg.bestUnder(limits, client, now)
 	return limits
+}
+
+// bestUnder returns an available server that passes h, or else any available one, or nil.
+func (cfg *serviceConfig) bestUnder(h hangFilter, client netip.Addr, now state.Time) (best *Server) {
+	for i := range cfg.slots {
+		if slot := &cfg.slots[i]; cfg.isAvailable(slot, client, now) {
+			if best = slot.server; h.accepts(best) {
+				break
+			}
+		}
+	}
+	return best
 }
 
 // meanConnects returns the mean number of pending connects over the servers available to a client.
@@ -97,7 +114,7 @@ func (s *Service) meanConnects(cfg *serviceConfig, client netip.Addr, now state.
 
 // accepts reports whether v passes the filter.
 func (h hangFilter) accepts(v *Server) bool {
-	return v.unanswered.Load() <= h.maxUnanswered &&
+	return v == h.spared || v.unanswered.Load() <= h.maxUnanswered &&
 		(v.connects.Load() <= h.maxConnects || state.Time(v.lastAccept.Load()) > h.notAcceptingSince) &&
 		(h.now == 0 || !v.isHanging() || v.needsTrial(h.now))
 }

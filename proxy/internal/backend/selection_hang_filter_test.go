@@ -146,3 +146,13 @@ func TestOnlyAServerThatHangsIsLeft(t *testing.T) {
 	w.visits("10.0.0.4", "C B")
 	w.visits("10.0.0.5", "B")
 }
+
+func TestHangFilterLeavesAServerWhileOtherLoopsConnect(t *testing.T) {
+	w := newWorld(t, 1)
+	cfg, v := w.config.Load(), w.at(0)
+	w.pending.Store(int64(cfg.PendingMax))
+	filter := w.hangFilterFor(cfg, clientN(1), w.now)
+	if v.connects.Add(1); !filter.accepts(v) {
+		t.Error("the only server is skipped")
+	}
+}
