@@ -24,6 +24,7 @@ import (
 
 const (
 	silentClients       = 3                   // distinct clients that must time out
+	maxWaitingClients   = 256                 // timed-out clients that are told apart; beyond that, all count as such
 	silentTrialInterval = state.Time(5_000)   // milliseconds between two trial clients
 	slowAnswerWindow    = state.Time(600_000) // milliseconds for which a slow response is remembered
 	maxAnswerTimeout    = 2 * time.Minute
@@ -42,7 +43,7 @@ type silence struct {
 	anyWaiting    atomic.Bool  // waiting is not empty
 
 	mu      sync.Mutex   // guards the rest
-	waiting []netip.Addr // clients timed out since the last response, at most silentClients
+	waiting []netip.Addr // clients timed out since the last response, at most maxWaitingClients
 	endedAt state.Time   // when it last stopped being silent
 }
 
@@ -125,11 +126,11 @@ func (v *silence) slowestExpired(now state.Time) bool {
 // starting at since.
 func (s *Service) RecordResponseTimeout(v *Server, client netip.Addr, since, now state.Time) {
 	answered := state.Time(v.lastByte.Load())
-	if answered == 0 || since+idleClockSlack < answered {
+	if answered == 0 && v.silent.Load() == nil || since+idleClockSlack < answered {
 		return // the protocol may have no responses, or other clients get theirs
 	}
 	v.mu.Lock()
-	if who := clientIdentity(client); len(v.waiting) < silentClients && !slices.Contains(v.waiting, who) {
+	if who := clientIdentity(client); len(v.waiting) < maxWaitingClients && !slices.Contains(v.waiting, who) {
 		v.waiting = append(v.waiting, who)
 		v.anyWaiting.Store(true)
 	}
@@ -212,6 +213,17 @@ func (cfg *serviceConfig) mayMarkSilent(v *Server, now state.Time) bool {
 // isSilent reports whether v is marked silent and blacklisting is on.
 func (cfg *serviceConfig) isSilent(v *Server) bool {
 	return cfg.Blacklist > 0 && v.silent.Load() != nil
+}
+
+// ignoresSilence reports whether a client returns to its server although that is silent. Strangers
+// can silence an idle server, so a client loses its session only when it has waited in vain itself.
+func (cfg *serviceConfig) ignoresSilence(sel *Selection, v *Server, client netip.Addr) bool {
+	if !sel.isReturning() || !cfg.isSilent(v) {
+		return false
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.waiting) < maxWaitingClients && !slices.Contains(v.waiting, clientIdentity(client))
 }
 
 // needsTrial reports whether it is time to send a trial client to the unresponsive v.

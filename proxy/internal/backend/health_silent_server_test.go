@@ -231,3 +231,17 @@ func TestStrangersDoNotSilenceAWorkingServer(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyItsOwnWaitMovesAClientFromASilentServer(t *testing.T) {
+	w := newObserved(t, 2)
+	w.visits("10.9.9.9", "B")
+	w.answers(1, time.Millisecond)
+	w.now += 10_000
+	for i := range silentClients {
+		w.waits(1, clientN(i).String())
+	}
+	w.wantTransitions("B 10.0.1.11:80 down=true " + inVain)
+	w.visits("10.9.9.9", "B")
+	w.waits(1, "10.9.9.9")
+	w.visits("10.9.9.9", "A")
+}

@@ -242,7 +242,7 @@ func (s *Service) roomFor(cfg *serviceConfig, now state.Time) (r queueRoom) {
 			r.everybody = true
 			return r
 		case s.queue.returning[int16(i)] > 0 && (slot.soft == 0 || conns < int64(max(slot.soft, slot.hard))) &&
-			!cfg.isSkippedBy(&Selection{index: int16(i), remembered: int16(i), origin: byMemory}, slot.server, now):
+			!cfg.isSkippedBy(&Selection{index: int16(i), remembered: int16(i), origin: byMemory}, slot.server, netip.Addr{}, now):
 			r.returning = append(r.returning, int16(i))
 		}
 	}

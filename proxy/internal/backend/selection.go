@@ -192,12 +192,13 @@ func (sel *Selection) advance(cfg *serviceConfig) bool {
 // tryReserve reserves a connection on the server if it is eligible for the client, and reports
 // whether it did. A client with affinity to the server may use it up to its hard limit.
 func (cfg *serviceConfig) tryReserve(slot *serverSlot, sel *Selection, client netip.Addr, now state.Time, hangFilter hangFilter) bool {
-	return cfg.isEligible(slot, sel, client, now, hangFilter) && cfg.maySend(slot.server, now) && cfg.tryReserveFor(slot, sel)
+	return cfg.isEligible(slot, sel, client, now, hangFilter) &&
+		(cfg.ignoresSilence(sel, slot.server, client) || cfg.maySend(slot.server, now)) && cfg.tryReserveFor(slot, sel)
 }
 
 // isEligible reports whether the client may use the server, leaving its connection limit aside.
 func (cfg *serviceConfig) isEligible(slot *serverSlot, sel *Selection, client netip.Addr, now state.Time, hangFilter hangFilter) bool {
-	if !slot.usable || cfg.isSkippedBy(sel, slot.server, now) || sel.idler && cfg.isSilent(slot.server) {
+	if !slot.usable || cfg.isSkippedBy(sel, slot.server, client, now) || sel.idler && cfg.isSilent(slot.server) {
 		return false
 	}
 	if sel.index >= 0 && !cfg.acls.Permits(slot.acl, client) {

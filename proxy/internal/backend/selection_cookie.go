@@ -48,7 +48,7 @@ func (cfg *serviceConfig) pickParamsOf(sel *Selection, client netip.Addr) balanc
 // takesBack reports whether server i is available to a client whose cookie names it.
 func (cfg *serviceConfig) takesBack(i int, client netip.Addr, now state.Time) bool {
 	sel := Selection{index: int16(i), remembered: int16(i), origin: byMemory}
-	return cfg.usable(i) && !cfg.isSkippedBy(&sel, cfg.slots[i].server, now) && cfg.acls.Permits(cfg.slots[i].acl, client)
+	return cfg.usable(i) && !cfg.isSkippedBy(&sel, cfg.slots[i].server, client, now) && cfg.acls.Permits(cfg.slots[i].acl, client)
 }
 
 // waitsForCookieServer reports whether the server that a selection has just failed to reserve is that

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"net/netip"
 	"time"
 
 	"pen/state"
@@ -18,13 +19,14 @@ import (
 //	isTakenOut     retrier, all-down policy           yes    yes    yes    yes      -     -       -
 //	mayBeTakenOut  when all have failed               yes    yes    yes    yes      (1)   -       -
 //	isSkipped      a new client                       yes    yes    yes    yes      yes   (4)     yes
-//	isSkippedBy    a client with affinity to it       -      yes    yes    yes      (2)   (4)     yes
+//	isSkippedBy    a client with affinity to it       -      yes    yes    yes      (2)   (5)     yes
 //	IsLeaving      a kept HTTP connection, a flow     -      yes    yes    yes      (3)   -       yes
 //
 //	(1) if the mark may be an operator's, as before state level 3, see hasOperatorMark
 //	(2) unless this node has yet to confirm the mark, see ignoresMark
 //	(3) only a flow
 //	(4) except one client per silentTrialInterval, see maySend
+//	(5) as (4), once the client has waited in vain itself, see ignoresSilence
 //
 // disable includes a time that an operator has set with blacklist. Failed checks do not count while
 // they are ignored because all servers are down, see isDown. Apart from all this, new clients skip
@@ -42,7 +44,7 @@ func (cfg *serviceConfig) isUnavailable(v *Server, now state.Time) bool {
 
 // isSkippedBy is isSkipped for one client: a client with affinity to v still gets it while v is
 // draining or a sticky backup, or its mark is unconfirmed.
-func (cfg *serviceConfig) isSkippedBy(sel *Selection, v *Server, now state.Time) bool {
+func (cfg *serviceConfig) isSkippedBy(sel *Selection, v *Server, client netip.Addr, now state.Time) bool {
 	switch {
 	case !sel.isReturning() || v.index < 0:
 		return cfg.isSkipped(v, now)
@@ -50,6 +52,8 @@ func (cfg *serviceConfig) isSkippedBy(sel *Selection, v *Server, now state.Time)
 		return true
 	case cfg.ignoresMark(sel, v, now):
 		return false
+	case cfg.ignoresSilence(sel, v, client):
+		return cfg.isLeaving(v, now) || cfg.isMarked(v, now)
 	case v.operatorState() == state.Drain && !v.isDisabled(now):
 		return cfg.hasFailed(v, now)
 	}

@@ -49,7 +49,7 @@ func TestWhoPassesAServerBy(t *testing.T) {
 			cfg, returning := w.config.Load(), &Selection{origin: byMemory, index: 1, remembered: 1}
 			got := [5]bool{
 				v.isTakenOut(w.now), cfg.mayBeTakenOut(v, w.now), cfg.isSkipped(v, w.now),
-				cfg.isSkippedBy(returning, v, w.now), w.IsLeaving(v, w.now),
+				cfg.isSkippedBy(returning, v, clientN(1), w.now), w.IsLeaving(v, w.now),
 			}
 			if got != test.want {
 				t.Errorf("got %v, want %v", got, test.want)
