@@ -31,7 +31,7 @@ var fixedSeeds = []uint64{
 	146, // new UDP clients are still dropped long after a burst
 	66,  // maint leaves flows on the server
 	909, // the backup gets connections beside a working primary
-	10, 35, 88, 917, 5024, 5187,
+	10, 35, 88, 917, 5024, 5187, 5153,
 }
 
 const (

@@ -21,6 +21,8 @@ func (cfg *serviceConfig) isLeaving(v *Server, now state.Time) bool {
 	switch {
 	case slot == nil, slot.server != v, !slot.usable, wanted == state.Leave, wanted == state.Maint, v.isDisabled(now), cfg.isDown(v):
 		return true
+	case cfg.Protocol == state.UDP && v.index == state.Emergency && cfg.check != nil && cfg.activeRank(now) < rankEmergency:
+		return true // no check would show that this server has failed, and a flow may never end
 	case cfg.Protocol == state.UDP:
 		// A server limits its ICMP errors per address, so one flow's error has to count for all. With
 		// `transparent` each flow gets its own, and the server may reject just one client.
@@ -39,7 +41,7 @@ func (s *Service) MustLeave(v *Server, client netip.Addr, now state.Time) bool {
 	}
 	client = inet.Canonical(client)
 	if other, _ := s.Preview(client, s.affinity.ServerOf(client, now), now); other != state.None {
-		return true
+		return s.Server(other) != v
 	}
 	return cfg.Protocol == state.TCP && (cfg.isForbidden(v) || cfg.Queue.Places > 0 && !cfg.Stubborn && s.AllFull(v, client, now))
 }

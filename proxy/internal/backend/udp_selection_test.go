@@ -113,3 +113,20 @@ func TestOneFlowTriesAServerWhoseMarkHasExpired(t *testing.T) {
 		}
 	}
 }
+
+func TestAFlowLeavesTheEmergencyServerForACheckedOne(t *testing.T) {
+	w := newWorld(t, 1)
+	w.useUDP()
+	w.special(state.Emergency)
+	leaves := func(when string, want bool) {
+		if got := w.MustLeave(w.at(state.Emergency), clientN(1), w.now); got != want {
+			t.Errorf("%s: the flow moves: %t, want %t", when, got, want)
+		}
+	}
+	leaves("without checks", false)
+	w.set(state.OptHealth, state.Text("udp ping pong"))
+	leaves("beside a healthy server", true)
+	w.limits(0, 1, 1)
+	w.holds("10.9.9.9", "A")
+	leaves("beside a full server", false)
+}
