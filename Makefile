@@ -121,7 +121,7 @@ soak: ## HTTP through servers that misbehave: SEEDS seeds from SEED on (0: any),
 imports: ## imported files beside haproxy: SEEDS seeds from SEED on (0: any)
 	go test -vet=off -count=1 -timeout 0 -v ./test/imported -run Haproxy -seed $(SEED) -seeds $(SEEDS)
 
-parity: ## plain TCP and UDP beside nginx: SEEDS seeds from SEED on (0: any) (root)
+parity: ## plain TCP and UDP beside haproxy and nginx: SEEDS seeds from SEED on (0: any) (root)
 	go test -vet=off -count=1 -timeout 0 -v ./test/parity -seed $(SEED) -seeds $(SEEDS)
 
 clean:

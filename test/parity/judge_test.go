@@ -21,6 +21,7 @@ const (
 	served      outcome = "served"
 	movedAway   outcome = "served after its server failed or was taken out"
 	movedBack   outcome = "served after leaving the emergency server"
+	stayed      outcome = "stayed on a server that is taken out, for lack of another"
 	lostToFault outcome = "lost to a failed server"
 	lostAfter   outcome = "lost just after a server returned"
 	lostToClose outcome = "lost to the operator's close"
@@ -120,6 +121,9 @@ func (p *plan) judge(m *message) outcome {
 	case m.garbled:
 		return garbled
 	case p.udp() && m.server != nowhere && p.always(m.server, m.sent, m.arrived, status.leaving):
+		if continues && last.server == m.server && !p.hasServer(emergency, m.sent, m.arrived) {
+			return stayed
+		}
 		return intruded
 	case !m.done && m.server == nowhere && continues:
 		return p.judgeLoss(m, last.server)
