@@ -168,7 +168,7 @@ func TestServersThatNeverAnswerAreWell(t *testing.T) {
 }
 
 func TestDataOnAnOldConnectionEndsSilence(t *testing.T) {
-	s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) { io.Copy(c, c) }))
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	c := s.dial()
 	exchange := func() {
 		io.WriteString(c, "x")
