@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"net/netip"
+	"slices"
 
 	"pen/internal/base/inet"
 	"pen/state"
@@ -19,9 +20,9 @@ func (s *Service) IsLeaving(v *Server, now state.Time) bool { return s.config.Lo
 func (cfg *serviceConfig) isLeaving(v *Server, now state.Time) bool {
 	slot, wanted := cfg.slot(v.index), v.operatorState()
 	switch {
-	case slot == nil, slot.server != v, !slot.usable, wanted == state.Leave, wanted == state.Maint, v.isDisabled(now), cfg.isDown(v):
+	case cfg.isRemoved(v), wanted == state.Leave, wanted == state.Maint, v.isDisabled(now), cfg.isDown(v):
 		return true
-	case cfg.Protocol == state.UDP && v.index == state.Emergency && cfg.check != nil && cfg.activeRank(now) < rankEmergency:
+	case cfg.Protocol == state.UDP && v.index == state.Emergency && cfg.hasSoundServer(now):
 		return true // no check would show that this server has failed, and a flow may never end
 	case cfg.Protocol == state.UDP:
 		// A server limits its ICMP errors per address, so one flow's error has to count for all. With
@@ -29,6 +30,18 @@ func (cfg *serviceConfig) isLeaving(v *Server, now state.Time) bool {
 		return v.isBlacklisted(now, cfg.Blacklist) && (!cfg.Transparent || v.hasOperatorMark())
 	}
 	return cfg.isRelieved(slot, now) // a mark is about new connections, and this one works
+}
+
+func (cfg *serviceConfig) isRemoved(v *Server) bool {
+	slot := cfg.slot(v.index)
+	return slot == nil || slot.server != v || !slot.usable
+}
+
+// hasSoundServer reports whether a server is available, and not just because its mark has expired.
+func (cfg *serviceConfig) hasSoundServer(now state.Time) bool {
+	return slices.ContainsFunc(cfg.slots, func(slot serverSlot) bool {
+		return slot.usable && !cfg.isSkipped(slot.server, now) && (cfg.check != nil || slot.server.failedAt.Load() == 0)
+	})
 }
 
 // MustLeave reports whether a client's next request or datagram needs another server than v: v is
@@ -43,7 +56,10 @@ func (s *Service) MustLeave(v *Server, client netip.Addr, now state.Time) bool {
 	if other, _ := s.Preview(client, s.affinity.ServerOf(client, now), now); other != state.None {
 		return s.Server(other) != v
 	}
-	return cfg.Protocol == state.TCP && (cfg.isForbidden(v) || cfg.Queue.Places > 0 && !cfg.Stubborn && s.AllFull(v, client, now))
+	if cfg.Protocol == state.UDP {
+		return cfg.isRemoved(v) // no command about a server could end that flow later
+	}
+	return cfg.isForbidden(v) || cfg.Queue.Places > 0 && !cfg.Stubborn && s.AllFull(v, client, now)
 }
 
 // HasWaiting reports whether clients wait in the queue. Kept connections then make room for them.

@@ -60,6 +60,7 @@ func TestAFlowMovesOnlyToSomethingBetter(t *testing.T) {
 		{"maint", func(w *world) { w.putInto(1, state.Maint) }, true},
 		{"maint beside a failed server", func(w *world) { w.putInto(1, state.Maint); mark(w, 0) }, false},
 		{"maint beside a full server", func(w *world) { w.putInto(1, state.Maint); w.limits(0, 1, 1); w.holds("10.0.0.9", "A") }, false},
+		{"removed beside a failed server", func(w *world) { w.apply(state.RemoveServer{Index: 1}); mark(w, 0) }, true},
 		{"marked", func(w *world) { mark(w, 1) }, true},
 		{"marked by another transparent client", func(w *world) { w.set(state.OptTransparent, state.Bool(true)); mark(w, 1) }, false},
 		{"marked and stubborn", func(w *world) { w.set(state.OptStubborn, state.Bool(true)); mark(w, 1) }, false},
@@ -114,7 +115,7 @@ func TestOneFlowTriesAServerWhoseMarkHasExpired(t *testing.T) {
 	}
 }
 
-func TestAFlowLeavesTheEmergencyServerForACheckedOne(t *testing.T) {
+func TestAFlowLeavesTheEmergencyServerForASoundOne(t *testing.T) {
 	w := newWorld(t, 1)
 	w.useUDP()
 	w.special(state.Emergency)
@@ -123,7 +124,10 @@ func TestAFlowLeavesTheEmergencyServerForACheckedOne(t *testing.T) {
 			t.Errorf("%s: the flow moves: %t, want %t", when, got, want)
 		}
 	}
-	leaves("without checks", false)
+	leaves("beside a server that has not failed", true)
+	w.FlowFailed(w.at(0), errRefused, w.now)
+	w.now += 60_000
+	leaves("beside an expired mark", false)
 	w.set(state.OptHealth, state.Text("udp ping pong"))
 	leaves("beside a healthy server", true)
 	w.limits(0, 1, 1)
