@@ -162,7 +162,7 @@ func (c *conn) idleDeadline(settings *state.Settings) tick {
 // expireIfIdle ends an open connection or a UDP flow that has reached its idle timeout; a silent
 // server does not end it. Otherwise its timer is set again, for next.
 func (l *loop) expireIfIdle(c *conn, next tick) {
-	if s := l.awaitedSession(c); s != nil {
+	if s := l.awaitedSession(c); s != nil && l.http.at(c.index).stream.HasWindow() {
 		l.hasProgress(s)
 		c.lastActive = max(c.lastActive, s.lastActive)
 		next = l.deadline(c)
