@@ -17,7 +17,11 @@ func (l *loop) finishOrHalfClose(c *conn) {
 	// The EOF from a side can be passed on once close_notify has gone out to the other.
 	ended := [2]bool{d.delivered() && u.sendCloseNotify(), u.delivered() && d.sendCloseNotify()}
 	if ended[clientSide] && ended[serverSide] {
-		l.close(c)
+		if c.phase == phaseOpen && d.is(speaksHTTP) && l.http.at(c.index).inputDropped {
+			l.lingerAfterAnswer(c)
+		} else {
+			l.close(c)
+		}
 		return
 	}
 	if c.phase == phaseClosing { // between two requests, with data that the client does not take

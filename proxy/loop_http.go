@@ -22,17 +22,18 @@ type httpState struct {
 	headBegan time.Duration // start of the wait for a head, or time of a fault, since engine.origin; 0: none
 	slow      *list.Element // entry in the service's readingHead, once the head is slow
 
-	unsent      [2]string // head and body of pen's own response, see sendLastAnswer
-	headAt      uint32    // where the first head begins in the client's pending data
-	discarded   uint32    // bytes of the current discardStep
-	discardEnd  tick      // end of the lingering close; 0: it has not begun
-	responseDue tick      // see timeResponse; 0: its timer does not run
-	ackDue      tick      // see onAckTimer; 0: its timer does not run
-	handed      int       // bytes for the server since it was attached, sent or pending
-	forwarded   uint32    // of the client's bytes when that timer started, modulo 2^32
-	rejected    bool      // the fault is counted
-	repeated    bool      // the request is sent for the second time
-	restarted   bool      // the client's connection has had an earlier request
+	unsent       [2]string // head and body of pen's own response, see sendLastAnswer
+	headAt       uint32    // where the first head begins in the client's pending data
+	discarded    uint32    // bytes of the current discardStep
+	discardEnd   tick      // end of the lingering close; 0: it has not begun
+	responseDue  tick      // see timeResponse; 0: its timer does not run
+	ackDue       tick      // see onAckTimer; 0: its timer does not run
+	handed       int       // bytes for the server since it was attached, sent or pending
+	forwarded    uint32    // of the client's bytes when that timer started, modulo 2^32
+	rejected     bool      // the fault is counted
+	repeated     bool      // the request is sent for the second time
+	restarted    bool      // the client's connection has had an earlier request
+	inputDropped bool      // the client may still be sending, see dropRerouted
 }
 
 // httpStates holds the HTTP state of a loop's connections, indexed like the slab.

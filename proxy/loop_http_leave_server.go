@@ -77,6 +77,7 @@ func (l *loop) dropRerouted(c *conn, h *httpState) {
 	l.pool.discard(&h.unparsed)
 	h.headDone(c.frontend)
 	h.DropRerouted()
+	h.inputDropped = true
 	d.flags = d.flags&^heldBack | readEnded
 }
 

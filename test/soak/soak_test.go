@@ -41,7 +41,7 @@ var fixedSeeds = []uint64{
 	10, // an unread body reaches the next client; the loops' pools exceed max
 	12, // all of these but the repeated POST
 	36, // a queued client waits for idle ones
-	3, 6, 19, 20,
+	3, 6, 19, 20, 721594860,
 }
 
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
