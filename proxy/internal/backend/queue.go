@@ -102,7 +102,7 @@ func (s *Service) Next(sel *Selection, client netip.Addr, now state.Time) (v *Se
 // nextRegularServer is NextNow for a client that can wait: without the emergency server and without
 // pickAmongFailed.
 func (s *Service) nextRegularServer(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) (*Server, bool) {
-	s.enterNextRank(cfg, sel, client, now)
+	s.restartIfOutdated(cfg, sel, client, now)
 	hangFilter := s.hangFilterAt(cfg, sel, client, now)
 	for sel.advance(cfg) && sel.index >= 0 {
 		if slot := cfg.slot(int(sel.index)); slot != nil && cfg.tryReserve(slot, sel, client, now, hangFilter) {

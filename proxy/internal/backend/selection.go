@@ -140,7 +140,7 @@ func (s *Service) NextNow(sel *Selection, client netip.Addr, now state.Time) (*S
 	if sel.idler && s.queue.length.Load() > 0 {
 		return nil, false
 	}
-	s.enterNextRank(cfg, sel, client, now)
+	s.restartIfOutdated(cfg, sel, client, now)
 	hangFilter := noHangFilter
 	if sel.stage != exhausted { // the filter may scan all servers, and refused clients come in floods
 		hangFilter = s.hangFilterAt(cfg, sel, client, now)

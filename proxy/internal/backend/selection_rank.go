@@ -86,11 +86,19 @@ func (cfg *serviceConfig) needsNewChoice(known int, client netip.Addr, now state
 	return cfg.failsOverByMethod() && !cfg.takesBack(known, client, now)
 }
 
-// enterNextRank starts a new round if the server just tried was the last of its rank: the round so
-// far has passed over the reserve.
-func (s *Service) enterNextRank(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) {
+// restartIfOutdated starts a new round after a failed connect, in two cases. Another connection of
+// the client has found it a server meanwhile, which this one must not take away. Or the server just
+// tried was the last of its rank: the round so far has passed over the reserve.
+func (s *Service) restartIfOutdated(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) {
 	if sel.tries == 0 || sel.tries == math.MaxUint8 || sel.stage == exhausted || cfg.Stubborn || !cfg.usable(int(sel.index)) {
 		return
+	}
+	if sel.tries == 1 && cfg.RemembersClients() && !sel.idler && sel.clientSlot != byCookie {
+		known := s.affinity.ServerOf(inet.Canonical(client), now)
+		if known != int(sel.remembered) && known != int(sel.index) && cfg.usable(known) {
+			sel.index, sel.remembered, sel.stage = int16(known), int16(known), chosen
+			return
+		}
 	}
 	if cfg.activeRank(now) > cfg.slots[sel.index].rank() && cfg.isUnavailable(cfg.slots[sel.index].server, now) && cfg.serves(now) {
 		s.chooseAgain(cfg, sel, client, now)

@@ -138,3 +138,17 @@ func TestACanaryGetsItsExactShareOfConcurrentClientsAndNewCookies(t *testing.T) 
 	w.down[0] = true
 	w.visits("10.0.0.1", "A C")
 }
+
+func TestALateFailoverJoinsTheClientsNewServer(t *testing.T) {
+	w, client := newWorld(t, 3), clientN(1)
+	sel := w.Select(client, 0, w.now)
+	dead, _ := w.NextNow(&sel, client, w.now)
+	w.Connecting(&sel, dead, client, w.now)
+	w.Failed(dead, errRefused, w.now)
+	w.putInto(2, state.Drain)
+	w.visits(client.String(), "A")
+	w.putInto(2, state.Ready)
+	if v, _ := w.NextNow(&sel, client, w.now); v != w.at(0) {
+		t.Errorf("got server %v, want %v", v, w.at(0))
+	}
+}
