@@ -2,6 +2,14 @@ package route
 
 import "strings"
 
+// respellings undo the habits of harmless clients, the mildest change first: a base URL that ends
+// with a slash, needless escapes, and the %2f in the names of npm's scoped packages.
+var respellings = [...]func(string) string{
+	func(p string) string { return "/" + strings.TrimLeft(p, "/") },
+	func(p string) string { return unescapeIf(p, needsNoEscape) },
+	unescapeFirstSlash,
+}
+
 // Respell returns a plainer spelling of an ambiguous path that Find accepts, or nothing. The server
 // must get that spelling instead of the client's.
 func (t *Table) Respell(host, urlPath []byte) string {
@@ -9,17 +17,7 @@ func (t *Table) Respell(host, urlPath []byte) string {
 	if strings.Contains(unescape(path), "/..") { // what it names depends on the number of segments
 		return ""
 	}
-	// These undo the habits of harmless clients, the mildest change first: a base URL that ends with a
-	// slash, also behind a stripped prefix; needless escapes; the %2f of npm's scoped packages.
-	for _, respell := range [...]func(string) string{
-		func(p string) string { return mergeSlashesAt(p, 0) },
-		func(p string) string {
-			m, _ := t.Find(host, []byte(p))
-			return mergeSlashesAt(p, m.Strip)
-		},
-		func(p string) string { return unescapeIf(p, needsNoEscape) },
-		unescapeFirstSlash,
-	} {
+	for _, respell := range respellings {
 		if next := respell(path); next != path {
 			if _, err := t.Find(host, []byte(next)); err == nil {
 				return next
@@ -28,13 +26,6 @@ func (t *Table) Respell(host, urlPath []byte) string {
 		}
 	}
 	return ""
-}
-
-func mergeSlashesAt(p string, i int) string {
-	if !strings.HasPrefix(p[i:], "//") {
-		return p
-	}
-	return p[:i+1] + strings.TrimLeft(p[i:], "/")
 }
 
 // needsNoEscape reports whether c is unreserved (RFC 3986, 2.3), or has no special meaning in a path.

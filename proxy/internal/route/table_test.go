@@ -156,7 +156,7 @@ func TestRespell(t *testing.T) {
 	for path, want := range map[string]string{
 		"//docs/api/x": "/docs/api/x", "//api/%61%2f//b": "/api/%61%2f//b", "//login": "/login", "//admin": "/admin",
 		"/%7Eann/a%20%3f%3b%2f": "/~ann/a%20%3f%3b%2f", "/@corp%2fa%2fb": "/@corp/a%2fb", "/%40corp%2Fa": "/@corp/a",
-		"//app//x/admin": "/app/x/admin", "/x%2fy/../admin": "", "/%2561dmin": "", `/\x/admin`: "", "/%2fx/admin": "",
+		"//app//x/admin": "", "/x%2fy/../admin": "", "/%2561dmin": "", `/\x/admin`: "", "/%2fx/admin": "",
 	} {
 		if got := stripping.Respell(nil, []byte(path)); got != want {
 			t.Errorf("%s: got %q, want %q", path, got, want)
