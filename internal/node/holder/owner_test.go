@@ -75,17 +75,18 @@ func (s *surroundings) AdoptAffinity(state.Command)            { s.locked(func()
 
 // The rest is a cluster of three without services, in which nothing else happens.
 
-func (*surroundings) ID() string                                               { return "pen1" }
-func (*surroundings) Leader() (string, uint64)                                 { return "", 0 }
-func (*surroundings) View() *state.View                                        { return &state.View{} }
-func (*surroundings) ApplyLag() uint64                                         { return 0 }
-func (*surroundings) Query(context.Context, string, string) ([]byte, error)    { return nil, nil }
-func (*surroundings) ConsumeUnreplicated() state.Command                       { return state.Command{} }
-func (*surroundings) ReleaseMessage(uint64) []byte                             { return nil }
-func (*surroundings) ReleaseConns() []cluster.ReleaseConn                      { return nil }
-func (*surroundings) Undrain(context.Context, string, string) error            { return nil }
-func (*surroundings) DiskFault() error                                         { return nil }
-func (*surroundings) Claim() cluster.Claim                                     { return cluster.Claim{Contested: true} }
+func (*surroundings) ID() string                                            { return "pen1" }
+func (*surroundings) Leader() (string, uint64)                              { return "", 0 }
+func (*surroundings) View() *state.View                                     { return &state.View{} }
+func (*surroundings) ApplyLag() uint64                                      { return 0 }
+func (*surroundings) Query(context.Context, string, string) ([]byte, error) { return nil, nil }
+func (*surroundings) ConsumeUnreplicated() state.Command                    { return state.Command{} }
+func (*surroundings) ReleaseMessage(uint64) []byte                          { return nil }
+func (*surroundings) ReleaseConns() []cluster.ReleaseConn                   { return nil }
+func (*surroundings) Undrain(context.Context, string, string) error         { return nil }
+func (*surroundings) DiskFault() error                                      { return nil }
+func (*surroundings) Claim() cluster.Claim                                  { return cluster.Claim{Contested: true} }
+
 func (*surroundings) MoveCooldownEnd() time.Time                               { return time.Time{} }
 func (*surroundings) ToBetterHolder(context.Context, cluster.ID, string) error { return nil }
 func (*surroundings) PeerEvidence() cluster.PeerEvidence                       { return cluster.PeerEvidence{} }
