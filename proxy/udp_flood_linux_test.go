@@ -180,6 +180,9 @@ func TestFloodDoesNotPushOutWhoTalks(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	begun, sent := time.Now(), forger(ctx, t, netip.MustParseAddrPort(s.Address("")), rate, on)
+	// Only an overflow tells a flood from a burst, and that loses datagrams of everybody.
+	asked, lost = chat(t, callers, time.Second)
+	t.Logf("%.2f %% not answered in the first second", percent(lost, asked))
 	asked, lost = chat(t, callers, time.Second)
 	stop()
 	loud, st := percent(lost, asked), s.Stats("")
