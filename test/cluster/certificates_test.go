@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"pen/internal/base/wait"
 	"pen/test/lab"
 	"pen/test/rig"
 )
@@ -82,7 +83,8 @@ func (s site) sees(t *testing.T, n *lab.Node, command, want string) (reply strin
 
 func TestAnOrderSurvivesTheLeaderAtEachStep(t *testing.T) {
 	s, cert := startSite(t, 3)
-	for i, step := range []string{"/sign-me-up", "/order-plz", "/my-order/", "/authZ/", "/chalZ/", "/finalize-order/", "/certZ/"} {
+	issued := 1
+	for _, step := range []string{"/sign-me-up", "/order-plz", "/my-order/", "/authZ/", "/chalZ/", "/finalize-order/", "/certZ/"} {
 		leader := s.holder(t)
 		victim, killed := s.Pen(leader), make(chan struct{})
 		var once sync.Once
@@ -99,16 +101,18 @@ func TestAnOrderSurvivesTheLeaderAtEachStep(t *testing.T) {
 			}
 			pass.ServeHTTP(w, r)
 		})
-		s.ask(t, s.others(leader)[0], "certificates", "renew", shopName)
-		select {
-		case <-killed:
-		case <-time.After(time.Minute):
-			t.Fatalf("no request for %s", step)
+		// Whatever its settings, Pebble reuses one authorization in a hundred, which skips two steps.
+		for orders := 0; !wait.IsClosed(killed); orders++ {
+			if orders == 3 {
+				t.Fatalf("no request for %s", step)
+			}
+			s.ask(t, s.others(leader)[0], "certificates", "renew", shopName)
+			cert, issued = s.ca.Await(t, shopName, cert), issued+1
+			rig.Eventually(5*time.Second, func() bool { return wait.IsClosed(killed) })
 		}
-		cert = s.ca.Await(t, shopName, cert)
 		s.restart(t)
 		s.well(t)
-		s.serves(t, "after a kill at "+step, cert, i+2)
+		s.serves(t, "after a kill at "+step, cert, issued)
 	}
 }
 
