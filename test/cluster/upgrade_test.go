@@ -110,8 +110,8 @@ func upgrade(t *testing.T, release rig.Release, next func(s *suite, left []*lab.
 	s.exchange(t, n, old)
 	s.exchange(t, n, now)
 	s.until(t, "state level "+oldLevel+", and "+newLevel+" in 24 h, or now with `cluster level`")
-	if got, err := s.Ask(t.Context(), n, "cookie_attributes", "Secure"); !strings.Contains(got+errText(err), "run `cluster level` first") {
-		t.Errorf("what needs the newer level: %q, %v", got, err)
+	if got, err := s.Ask(t.Context(), n, "cookie_attributes", "Secure"); strings.Contains(got+errText(err), "run `cluster level` first") != (release.Level < 5) {
+		t.Errorf("a keyword of level 5 at level %d: %q, %v", release.Level, got, err)
 	}
 	s.ask(t, n, "cluster", "level")
 	s.level(t, rig.NewestLevel)
