@@ -16,7 +16,7 @@ import (
 
 const (
 	compatibility = "../../docs/compatibility.md"
-	matrix        = "README.md"
+	matrix        = "coverage.md"
 )
 
 // difference is the first column of the tables in docs/compatibility.md.
