@@ -9,10 +9,15 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"pen/internal/base/sysmon"
 )
 
 // Poller is an epoll set. One goroutine calls Wait; the other methods are safe for concurrent use.
-type Poller struct{ epoll, wakeup FD }
+type Poller struct {
+	epoll, wakeup FD
+	pace          pace
+}
 
 // Event is what Wait reports of one socket.
 type Event struct{ raw unix.EpollEvent }
@@ -36,7 +41,7 @@ func NewPoller(woken Token) (*Poller, error) {
 		return nil, err
 	}
 	wakeup, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
-	p := &Poller{FD(epoll), FD(wakeup)}
+	p := &Poller{epoll: FD(epoll), wakeup: FD(wakeup), pace: pace{origin: time.Now()}}
 	if err == nil { // edge-triggered, each write is an event, so the counter is never read
 		err = unix.EpollCtl(epoll, unix.EPOLL_CTL_ADD, wakeup, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLET, Fd: woken.Owner, Pad: woken.ID})
 	}
@@ -76,24 +81,50 @@ func (p *Poller) Wake() {
 	_, _, _ = syscall.RawSyscall(unix.SYS_WRITE, uintptr(p.wakeup), uintptr(unsafe.Pointer(&one)), unsafe.Sizeof(one))
 }
 
-// rawWaitMax is the longest wait that bypasses the Go scheduler.
-const rawWaitMax = 3 * time.Millisecond
+const (
+	// rawWaitMax is the longest wait that bypasses the Go scheduler.
+	rawWaitMax = 10 * time.Millisecond
+	// busyInterval is the mean time between waits below which it is cheaper to keep the P.
+	busyInterval = 2 * time.Millisecond
+)
+
+// pace estimates how often a loop waits.
+type pace struct {
+	origin   time.Time
+	last     time.Duration // when the last wait began, since origin
+	interval time.Duration // between waits, as a moving average
+}
+
+// isBusy records a wait that begins at now, and reports whether waits are frequent. Neither one
+// pause nor the few events of one request change the answer.
+func (p *pace) isBusy(now time.Duration) bool {
+	p.interval += (min(now-p.last, 25*busyInterval) - p.interval) / 32
+	p.last = now
+	return p.interval < busyInterval
+}
 
 // Wait fills events, oldest first, and returns their number. It waits for one at most timeout
 // (negative: indefinitely), and may return early.
 //
-// Most waits of a busy loop are short, and those bypass the Go scheduler: it would hand the thread's
-// P to another thread and back, and sysmon would keep waking up. That does not hold the runtime up,
-// because the preemption signal ends the wait.
+// A busy loop's waits bypass the Go scheduler, which would hand the thread's P to another thread
+// and back. That does not hold the runtime up, because the preemption signal ends the wait. A quiet
+// loop frees its P at once, so that the runtime sleeps too.
 func (p *Poller) Wait(events []Event, timeout time.Duration) (int, Errno) {
-	short := rawWaitMax
-	if timeout >= 0 {
-		short = min(short, timeout)
+	if p.pace.isBusy(time.Since(p.pace.origin)) || timeout == 0 {
+		short := rawWaitMax
+		if timeout >= 0 {
+			short = min(short, timeout)
+		}
+		n, _, err := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), milliseconds(short), 0, 0)
+		if n != 0 || timeout == short {
+			return waitResult(n, err)
+		}
+		timeout -= short
 	}
-	n, _, err := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), milliseconds(short), 0, 0)
-	if (n == 0 || err == unix.EINTR) && timeout != short {
-		n, _, err = syscall.Syscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), milliseconds(timeout-short), 0, 0)
-	}
+	return waitResult(sysmon.Blocking(unix.SYS_EPOLL_PWAIT, uintptr(p.epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), milliseconds(timeout)))
+}
+
+func waitResult(n uintptr, err Errno) (int, Errno) {
 	if err == unix.EINTR {
 		return 0, 0
 	}
