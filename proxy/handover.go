@@ -27,6 +27,9 @@ type FlowRecord struct {
 	TwoWay   bool       `json:"two_way,omitempty"`
 	Proxied  bool       `json:"proxied,omitempty"` // the client was named in a PROXY header
 	Header   []byte     `json:"header,omitempty"`  // the PROXY header for the server
+
+	DNS     bool     `json:"dns,omitempty"`
+	Queries []uint64 `json:"queries,omitempty"` // see dnsmatch.Pending
 }
 
 // handoverName is the name of a listener in Sockets.

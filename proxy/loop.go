@@ -125,6 +125,7 @@ func (l *loop) free() {
 		l.closePipe(pi)
 	}
 	l.pool.pipes = nil
+	l.closeSpareSockets()
 }
 
 // run runs the loop until l.stop is set, which happens after accepting has stopped. It closes all

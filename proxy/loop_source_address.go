@@ -14,6 +14,9 @@ import (
 // virtual address.
 func (l *loop) dialPlanFor(c *conn, v *backend.Server, settings *state.Settings) dialPlan {
 	p := dialPlan{server: v, to: v.Addr(), source: settings.Source, udp: c.phase == phaseFlow, survives: settings.Survive}
+	if p.udp && l.flows.at(c.index).dns {
+		p.survives, p.randomPort = false, true
+	}
 	if p.survives && c.isPlainRelay() && !c.stays() && (!p.udp || l.hasVirtualPorts()) {
 		p.source = l.engine.sources.survivalSource(settings, v)
 	}

@@ -40,8 +40,9 @@ func (l *loop) openFlow(n *flowRequest, data []byte) {
 		c.half[clientSide].flags |= inAnyMode
 	}
 	fl := l.flows.add(c.index, f, n.key)
-	fl.listener, fl.peer = n.listener, n.peer
-	if settings := f.settings.Load(); settings.ProxyOut != state.ProxyOff {
+	settings := f.settings.Load()
+	fl.listener, fl.peer, fl.dns = n.listener, n.peer, settings.UDPDNS
+	if settings.ProxyOut != state.ProxyOff {
 		fl.header = datagramHeader(settings, l.addrsOf(n))
 	}
 	l.openAccessInfo(c, uint16(n.key.port))
@@ -94,7 +95,9 @@ func (l *loop) connectFlow(c *conn) bool {
 		f.backend.Connecting(&c.selection, v, c.client, l.stateTime)
 		f.backend.FlowPlaced(v, l.stateTime)
 		c.server, c.half[serverSide].fd = v, fd
-		l.enlargeBuffer(l.flows.at(c.index), fd, false)
+		if fl := l.flows.at(c.index); !fl.dns {
+			l.enlargeBuffer(fl, fd, false)
+		}
 		if l.watchFlow(c) != 0 {
 			f.noResources.Add(1)
 			l.setCause(c, NoResources)
@@ -109,10 +112,16 @@ func (l *loop) newFlowSocket(c *conn, v *backend.Server) (fd sock.FD, err sock.E
 	if v.Path() != "" {
 		return -1, syscall.EPROTONOSUPPORT
 	}
-	found := l.engine.fromLocalAddr(l.dialPlanFor(c, v, c.frontend.settings.Load()), l.now, func(source netip.Addr, port uint16) bool {
+	fl, settings := l.flows.at(c.index), c.frontend.settings.Load()
+	unbound := fl.dns && !settings.Source.IsValid() && !settings.Transparent
+	if fd = -1; unbound {
+		fd = l.reuseSocket(v.Addr())
+	}
+	found := fd >= 0 || l.engine.fromLocalAddr(l.dialPlanFor(c, v, settings), l.now, func(source netip.Addr, port uint16) bool {
 		fd, err = l.connectFrom(c, v, sock.Dial{To: v.Addr(), UDP: true}, source, port)
 		return err == syscall.EADDRINUSE
 	})
+	fl.reusable = unbound && settings == c.frontend.settings.Load() // connectFrom has read them again
 	if !found {
 		return -1, syscall.EAGAIN // as connect says when no port is free
 	}
@@ -130,14 +139,18 @@ func (l *loop) forward(c *conn, data []byte) bool {
 		l.dumpData(c, clientSide, data)
 	}
 	var err sock.Errno
-	if header := l.flows.at(c.index).header; header == nil {
+	fl := l.flows.at(c.index)
+	if fl.header == nil {
 		_, err = sock.Send(c.half[serverSide].fd, data)
 	} else {
-		err = l.packetBuffers().SendWithHeader(c.half[serverSide].fd, header, data)
+		err = l.packetBuffers().SendWithHeader(c.half[serverSide].fd, fl.header, data)
 	}
 	switch {
 	case err == 0:
 		c.half[clientSide].read += uint64(len(data))
+		if fl.dns {
+			l.noteQuery(c, fl, data)
+		}
 		if l.onRequest != nil {
 			l.reportRequest(c, data)
 		}
@@ -171,15 +184,14 @@ func (fl *flow) receive(p *sock.Packets, fd sock.FD) (int, sock.Errno) {
 
 // relayReplies passes on what a server has sent.
 func (l *loop) relayReplies(c *conn) {
-	p, fl := l.packetBuffers(), l.flows.at(c.index)
-	n, err := fl.receive(p, c.half[serverSide].fd)
+	fl := l.flows.at(c.index)
+	if fl.dns {
+		l.relayAnswers(c, fl)
+		return
+	}
+	n, err := fl.receive(l.packetBuffers(), c.half[serverSide].fd)
 	if err != 0 {
-		if !sock.Unreachable(err) {
-			err = sock.DrainErrors(c.half[serverSide].fd)
-		}
-		if err != 0 {
-			l.flowFailed(c, err)
-		}
+		l.onReceiveError(c, err)
 		return
 	}
 	if n > 1 {
@@ -188,7 +200,26 @@ func (l *loop) relayReplies(c *conn) {
 	if n >= burstSize {
 		l.enlargeBuffer(fl, c.half[serverSide].fd, true)
 	}
-	fl.replied = true
+	l.deliverReplies(c, fl, n)
+	if fl.survival == nil {
+		l.considerFlow(c)
+	}
+}
+
+// onReceiveError closes the flow if its server is unreachable.
+func (l *loop) onReceiveError(c *conn, err sock.Errno) {
+	if !sock.Unreachable(err) {
+		err = sock.DrainErrors(c.half[serverSide].fd)
+	}
+	if err != 0 {
+		l.flowFailed(c, err)
+	}
+}
+
+// deliverReplies sends the n datagrams that were just received to the client.
+func (l *loop) deliverReplies(c *conn, fl *flow, n int) {
+	p := l.packetBuffers()
+	fl.replied = len(fl.queries) == 0
 	l.onServerRead(c)
 	if !fl.answered {
 		fl.answered = true
@@ -204,9 +235,6 @@ func (l *loop) relayReplies(c *conn) {
 	dropped := p.Reply(fl.listener.socket(l), n, &fl.peer, fl.key.local)
 	c.frontend.droppedDatagrams.Add(uint64(dropped))
 	c.lastActive = l.tick
-	if fl.survival == nil {
-		l.considerFlow(c)
-	}
 }
 
 // packetBuffers returns the loop's datagram buffers, allocating them on first use.

@@ -3,6 +3,7 @@ package proxy
 import (
 	"net/netip"
 
+	"pen/proxy/internal/dnsmatch"
 	"pen/proxy/internal/sock"
 )
 
@@ -34,6 +35,10 @@ type flow struct {
 	replied     bool   // the server has sent something after the client's last datagram
 	enlarged    bool   // it has a larger buffer
 	overruns    uint32 // kernel drops already counted
+
+	dns      bool // it began with `udp_dns`
+	reusable bool // and its socket is not bound to an address, see spareSockets
+	queries  dnsmatch.Pending
 }
 
 // Each flow is in two LRU lists, least recently used first.
@@ -67,6 +72,7 @@ type flows struct {
 	table    map[flowKey]int32
 	parts    []*[chunkSize]flow
 	services map[*frontend]*serviceFlows
+	spares   spareSockets
 }
 
 // at returns the flow at a slab index that is in use.

@@ -193,6 +193,8 @@ type dialPlan struct {
 	source   netip.Addr     // invalid: the machine's own address, or the client's
 	udp      bool
 	survives bool // the service has survive
+
+	randomPort bool // nobody must be able to predict the port
 }
 
 // fromLocalAddr calls connect with one source address and port after another, until the port is not
@@ -201,7 +203,13 @@ func (e *engine) fromLocalAddr(p dialPlan, now time.Time, connect func(source ne
 	ports, source := e.localPorts.Current(now), p.source.Unmap()
 	if source.IsValid() && source.Is4() == p.to.Addr().Is4() && ports.Count > 0 && e.sources.isVirtual(source) && (p.survives || e.sharedPorts.InUse()) {
 		flow := inet.Flow{Local: netip.AddrPortFrom(source, 0), Remote: plainAddrPort(p.to), UDP: p.udp}
-		outcome := e.sharedPorts.Connect(ports, flow, p.server.Conns(), func(port uint16) bool { return connect(source, port) })
+		try := func(port uint16) bool { return connect(source, port) }
+		var outcome localports.Outcome
+		if p.randomPort {
+			outcome = e.sharedPorts.ConnectAtRandom(ports, flow, try)
+		} else {
+			outcome = e.sharedPorts.Connect(ports, flow, p.server.Conns(), try)
+		}
 		if outcome != localports.BlockExhausted {
 			return outcome == localports.Found
 		}

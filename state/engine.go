@@ -16,6 +16,7 @@ const (
 	anyEngine = EngineStreams | EngineDatagrams | EngineDirect
 	proxied   = EngineStreams | EngineDatagrams
 	streams   = EngineStreams
+	datagrams = EngineDatagrams
 	direct    = EngineDirect
 )
 

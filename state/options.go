@@ -123,6 +123,8 @@ const (
 	OptHealthDatabase   Option = 90
 	OptServeStandby     Option = 91
 	OptMaintenance      Option = 92
+
+	OptUDPDNS Option = 101
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -284,6 +286,8 @@ var options = [...]option{
 	OptDiscoverKeep:     row(5, anyEngine, rangeOption("discover_keep", func(t optionTarget) *int { return &t.DiscoverKeep }, 0, math.MaxInt32)),
 	OptHealthDatabase:   row(5, anyEngine, textOption("health_database", func(t optionTarget) *string { return &t.Health.Database })),
 	OptServeStandby:     row(5, proxied, boolOption("serve_standby", func(t optionTarget) *bool { return &t.ServeStandby })),
+
+	OptUDPDNS: row(6, datagrams, boolOption("udp_dns", func(t optionTarget) *bool { return &t.UDPDNS })),
 }
 
 // Options returns all options, in the order of their numbers.

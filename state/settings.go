@@ -115,6 +115,7 @@ type Settings struct {
 	ServerTLS    ServerTLS
 	Survive      bool // long connections and flows outlive the holder; from level 4 on
 	ServeStandby bool // every node serves the addresses that are not virtual; from level 5 on
+	UDPDNS       bool // a flow ends when its DNS queries are answered; from level 6 on
 
 	WeightedRoundRobin WeightedRoundRobin // from level 5 on
 }

@@ -18,6 +18,8 @@ func (c *checks) engine(s *state.Service) {
 			c.warnf(at, "%v has no effect with dsr_if", o)
 		case o.HonouredBy(state.EngineStreams):
 			c.warnf(at, "%v has no effect with protocol udp", o)
+		case o.HonouredBy(state.EngineDatagrams):
+			c.warnf(at, "%v has no effect without protocol udp", o)
 		default:
 			c.warnf(at, "%v has no effect without dsr_if", o)
 		}

@@ -22,6 +22,7 @@ func TestOptionsThatTheEngineIgnoresAreWarnedAbout(t *testing.T) {
 		"dsr_if eth0\nconn_max auto\nclients_max 100000\nno http": nil,
 		"protocol udp\nkeepalive\nproxy_out v2\nidle_timeout 30":  {"keepalive" + udp},
 		"protocol udp\nhttp_forwarded keep":                       {"http_forwarded" + udp}, // and not also "without http"
+		"udp_dns":                                                 {"udp_dns has no effect without protocol udp"},
 		"acl lb permit 10.0.0.0/8\ntarpit_acl lb":                 {"tarpit_acl has no effect without dsr_if"},
 		"http\nproxy_out v2\nidle_timeout 30\nkeepalive":          nil,
 	} {

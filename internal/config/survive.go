@@ -46,6 +46,8 @@ func SurviveObstacle(s *state.Service, l *Local) string {
 		return "without a cluster and a vip"
 	case Direct(s):
 		return "with dsr_if"
+	case !stream && s.UDPDNS:
+		return "with udp_dns: a flow ends with its replies"
 	case stream && s.HTTP.Heads:
 		return "with http: only this node knows the state of the requests"
 	case stream && s.TLS.Enabled():

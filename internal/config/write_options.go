@@ -9,7 +9,7 @@ import (
 // extensionOptions are the scalar settings that the original does not save, in the order in which
 // Write saves them. An access list is here by its number; its line has the name if there is one.
 var extensionOptions = []state.Option{
-	state.OptProtocol, state.OptConnMax, state.OptClientsMax, state.OptIdle, state.OptPendingMax, state.OptAcceptMax, state.OptBacklog,
+	state.OptProtocol, state.OptUDPDNS, state.OptConnMax, state.OptClientsMax, state.OptIdle, state.OptPendingMax, state.OptAcceptMax, state.OptBacklog,
 	state.OptKeepalive, state.OptTransparent, state.OptDummy, state.OptIdlers, state.OptSource, state.OptProxyOut, state.OptProxyIn,
 	state.OptResolve, state.OptDiscoverKeep, state.OptLeastConn, state.OptWeightedRoundRobin, state.OptFollow, state.OptSlowStart, state.OptSurvive,
 	state.OptTLSCertificate, state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSClient, state.OptTLSCiphers,

@@ -89,6 +89,7 @@ var keywordRows = []keywordRow{
 	{add: "accept_max 7", change: "accept_max 8"},
 	{add: "backlog 70", change: "backlog 80"},
 	{add: "idle_timeout 7", change: "idle_timeout 8"},
+	{add: "udp_dns", change: "no udp_dns", except: newLevel},
 	{add: "idlers 1", change: "idlers 2"},
 	{add: "drain_timeout 7", change: "drain_timeout 8"},
 	{add: "transfer_drain 7", change: "transfer_drain 0"},

@@ -23,6 +23,7 @@ var padding = strings.Repeat("0123456789abcdefghijklmnopqrstuvwxyz-", 500)
 type message struct {
 	*link
 	id     int
+	prefix string   // makes it a DNS message
 	before *message // the client's previous one
 	sent   int      // round
 	sentAt time.Time
@@ -34,7 +35,12 @@ type message struct {
 	garbled bool // changed, repeated, or answered to another client
 }
 
-func (m *message) text() string { return fmt.Sprintf("%s %d %s\n", m.verb, m.id, padding[:m.size]) }
+func (m *message) text() string {
+	return fmt.Sprintf("%s%s %d %s\n", m.prefix, m.verb, m.id, padding[:m.size])
+}
+
+// dnsQuery is what follows the id in a message's prefix.
+const dnsQuery = "\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x03app\x00\x00\x01\x00\x01"
 
 // link is a TCP connection, or a client's UDP port.
 type link struct {
@@ -88,6 +94,7 @@ func (w *world) newMessage(c *client) *message {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m := &message{id: len(w.messages), before: c.last, sent: w.round, sentAt: time.Now(), server: nowhere}
+	m.prefix = when(w.dns, fmt.Sprintf("%02x", m.id%256)+dnsQuery)
 	if c.session && c.last != nil && c.last.ended == rounds {
 		m.link = c.last.link
 	} else {

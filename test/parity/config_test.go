@@ -21,6 +21,7 @@ type setup struct {
 	method  string
 	check   string // the arguments of health
 	idle    int    // seconds
+	dns     bool   // as in that recipe, a flow ends with its replies
 	patroni bool   // as in that recipe, checks are patient, and a failed one resets connections
 }
 
@@ -29,7 +30,7 @@ func drawSetup(r *rand.Rand) setup {
 	udp := setup{network: "udp", method: method, check: pick(r, "", "udp ping pong")}
 	tcp := setup{network: "tcp", method: method, check: pick(r, "", "tcp", "http /health")}
 	return pick(r, udp, udp, udp, tcp, tcp, tcp,
-		setup{network: "udp", method: "roundrobin", check: "dns www.example.com", idle: 5},
+		setup{network: "udp", method: "roundrobin", check: "dns www.example.com", idle: 5, dns: true},
 		setup{network: "tcp", method: "roundrobin", check: "http /health 200", patroni: true})
 }
 
@@ -53,6 +54,7 @@ func (p *plan) penService() string {
 		when(p.method != "", p.method+"\n") +
 		when(p.check != "", "health "+p.check+"\n") +
 		when(p.idle != 0, fmt.Sprintf("idle_timeout %d\n", p.idle)) +
+		when(p.dns, "udp_dns\n") +
 		when(p.patroni, "keepalive\nhealth_timeout 3\nhealth_all_down refuse\non_down reset\n")
 	for i, role := range p.roles {
 		if role == emergency {
@@ -113,7 +115,7 @@ events { worker_connections 8192; }
 stream {
 	server { listen %d; proxy_pass %s:80; }
 	upstream app { %s}
-	server { listen %d udp rcvbuf=4m; proxy_pass app; proxy_timeout %ds; }
+	server { listen %d udp rcvbuf=4m; proxy_pass app; proxy_timeout %ds; %s}
 }
-`, streamModule, heartbeatPort, serverIP(0), &servers, servicePort, cmp.Or(p.idle, 60))
+`, streamModule, heartbeatPort, serverIP(0), &servers, servicePort, cmp.Or(p.idle, 60), when(p.dns, "proxy_responses 1; "))
 }

@@ -116,7 +116,8 @@ func (m *message) place() string {
 // proxies choose different servers, so each message is judged by the fate of its own.
 func (p *plan) judge(m *message) outcome {
 	last := m.lastArrival()
-	continues := last != nil && last.link == m.link
+	answered := p.dns && last != nil && last.done && !last.deaf && last.via != m.via // which has ended its flow
+	continues := last != nil && last.link == m.link && !answered
 	switch {
 	case m.garbled:
 		return garbled
@@ -137,7 +138,7 @@ func (p *plan) judge(m *message) outcome {
 		return movedBack // as the reference says of its clients
 	case continues:
 		return broken
-	case m.session && last != nil && last == m.before && last.done && !p.ever(last.server, last.opened-inFlight, last.ended, p.endsSessions):
+	case m.session && !answered && last != nil && last == m.before && last.done && !p.ever(last.server, last.opened-inFlight, last.ended, p.endsSessions):
 		return broken // while it was idle, so that no message was lost
 	}
 	return p.judgeChoice(m, last)

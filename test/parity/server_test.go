@@ -128,6 +128,9 @@ func (s *server) handle(line string, from netip.AddrPort, reply func(string)) {
 		return
 	}
 	word, rest, _ := strings.Cut(line, " ")
+	if _, after, ok := strings.Cut(word, dnsQuery); ok {
+		word = after
+	}
 	s.recordArrival(line, from)
 	switch verb(word) {
 	case echo:

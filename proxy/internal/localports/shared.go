@@ -168,6 +168,21 @@ func (s *Shared) Connect(r *Range, f inet.Flow, established int64, try func(port
 	}
 }
 
+// ConnectAtRandom is Connect for a UDP flow whose port must be unpredictable: each free one is
+// equally likely.
+func (s *Shared) ConnectAtRandom(r *Range, f inet.Flow, try func(port uint16) (taken bool)) Outcome {
+	ports, otherwise := r.all, Exhausted
+	if blocks := s.blocks.Load(); blocks != nil {
+		ports, otherwise = (*blocks)[wholePort(f)], BlockExhausted
+	}
+	for i := 0; i < sharedTries && len(ports) > 0; i++ {
+		if port := ports[rand.IntN(len(ports))]; !s.isHeld(withPort(f, port), true) && !try(port) {
+			return Found
+		}
+	}
+	return otherwise
+}
+
 // pick returns the next port that is not held, or 0. Sockets occupy long runs of ports, so after
 // one that was taken it jumps.
 func (s *Shared) pick(r *Range, f inet.Flow, established int, jump bool) (port uint16, otherwise Outcome) {

@@ -4,6 +4,7 @@ package sock
 
 import (
 	"net/netip"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -34,6 +35,25 @@ func (d *Dial) Connect() (fd FD, err Errno, atBind bool) {
 		fd = -1
 	}
 	return fd, err, atBind
+}
+
+// Disconnect takes peer and port from a UDP socket that was connected without From.
+func Disconnect(fd FD) Errno {
+	none := unix.RawSockaddr{Family: unix.AF_UNSPEC}
+	_, _, err := unix.RawSyscall(unix.SYS_CONNECT, uintptr(fd), uintptr(unsafe.Pointer(&none)), unsafe.Sizeof(none))
+	return err
+}
+
+// Reconnect connects a socket after Disconnect, from a port that is as random as that of a new one.
+// It fails if a datagram or an error from the previous peer is left. The caller then closes fd.
+func Reconnect(fd FD, peer netip.AddrPort) bool {
+	var left [1]byte
+	if _, err := Recv(fd, left[:]); err != unix.EAGAIN {
+		return false
+	}
+	var to address
+	to.set(peer)
+	return to.pass(unix.SYS_CONNECT, fd) == 0
 }
 
 func newSocket(family int, udp bool) (FD, Errno) {

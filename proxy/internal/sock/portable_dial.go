@@ -39,6 +39,12 @@ func (d *Dial) Connect() (fd FD, err Errno, atBind bool) {
 	return fd, err, false
 }
 
+// Disconnect is not supported.
+func Disconnect(FD) Errno { return syscall.EOPNOTSUPP }
+
+// Reconnect is not supported.
+func Reconnect(FD, netip.AddrPort) bool { return false }
+
 func (d *Dial) connectOnNetwork() (FD, Errno) {
 	network, from, to := d.Network, d.From, d.To
 	if d.UDP {

@@ -1,0 +1,81 @@
+// Package dnsmatch pairs DNS replies with their queries by id and question, as a resolver does
+// (RFC 5452, section 9.1). It reads no further than the first question, and changes nothing.
+package dnsmatch
+
+import (
+	"encoding/binary"
+	"slices"
+)
+
+// MaxPending is how many unanswered queries a Pending holds.
+const MaxPending = 4096
+
+const (
+	headerSize   = 12
+	questionsAt  = 4 // offsets of the header's counts
+	answersAt    = 6
+	maxLabel     = 63
+	maxName      = 255
+	typeAndClass = 4
+)
+
+// Pending are the unanswered queries from one port, oldest first. Each is an id in the low 16 bits,
+// and a hash of the question above them. They mean the same in every process.
+type Pending []uint64
+
+// Add notes a query, unless it is too short for one. Beyond MaxPending the oldest is forgotten.
+func (p *Pending) Add(query []byte) {
+	if len(query) < headerSize {
+		return
+	}
+	if len(*p) >= MaxPending {
+		*p = (*p)[1:]
+	}
+	*p = append(*p, keyOf(query))
+}
+
+// Answer removes the query that reply answers, and reports whether there was one. Errors and replies
+// to updates may lack the question; if they have no answer record either, the id is enough.
+func (p *Pending) Answer(reply []byte) bool {
+	if len(reply) < headerSize {
+		return false
+	}
+	key := keyOf(reply)
+	bare := field(reply, questionsAt) == 0 && field(reply, answersAt) == 0
+	for i, query := range slices.Backward(*p) { // lost queries collect at the front
+		if query == key || bare && uint16(query) == uint16(key) {
+			*p = slices.Delete(*p, i, i+1)
+			return true
+		}
+	}
+	return false
+}
+
+func field(message []byte, at int) uint16 { return binary.BigEndian.Uint16(message[at:]) }
+
+// keyOf hashes with FNV-1a. It ignores the name's case, which some servers do not preserve.
+func keyOf(message []byte) uint64 {
+	const basis, prime = 14695981039346656037, 1099511628211
+	hash, question := uint64(basis), questionOf(message)
+	for i, b := range question {
+		if 'A' <= b && b <= 'Z' && i < len(question)-typeAndClass {
+			b += 'a' - 'A'
+		}
+		hash = (hash ^ uint64(b)) * prime
+	}
+	return hash<<16 | uint64(field(message, 0))
+}
+
+// questionOf returns the first question's name, type and class; nil if it is missing or malformed.
+func questionOf(message []byte) []byte {
+	if field(message, questionsAt) == 0 {
+		return nil
+	}
+	body := message[headerSize:]
+	for at := 0; at < min(maxName, len(body)-typeAndClass) && body[at] <= maxLabel; at += 1 + int(body[at]) {
+		if body[at] == 0 {
+			return body[:at+1+typeAndClass]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,107 @@
+package proxy
+
+import (
+	"net/netip"
+	"syscall"
+
+	"pen/proxy/internal/sock"
+)
+
+// With `udp_dns` a flow ends when all its queries are answered. Another client may have its port a
+// moment later, so such a flow passes on only the replies to its own queries.
+
+// noteQuery is called for each datagram that a DNS flow has sent to its server.
+func (l *loop) noteQuery(c *conn, fl *flow, data []byte) {
+	fl.queries.Add(data)
+	if len(fl.queries) >= burstSize {
+		l.enlargeBuffer(fl, c.half[serverSide].fd, true)
+	}
+}
+
+// relayAnswers is relayReplies for a DNS flow.
+func (l *loop) relayAnswers(c *conn, fl *flow) {
+	p, fd := l.packetBuffers(), c.half[serverSide].fd
+	for i := range min(max(len(fl.queries), 1), maxReceive) {
+		switch err := p.ReceiveOne(fd); {
+		case err == syscall.EAGAIN && i > 0:
+			return
+		case err != 0:
+			l.onReceiveError(c, err)
+			return
+		case fl.queries.Answer(p.Data(0)):
+			l.deliverReplies(c, fl, 1)
+		default:
+			c.frontend.droppedDatagrams.Add(1)
+		}
+	}
+	if len(fl.queries) > 0 || !fl.answered || l.mustKeepFlow(c) {
+		return
+	}
+	if fl.reusable && !fl.enlarged {
+		l.keepSocket(c)
+	}
+	l.closeWithCause(c, Answered)
+}
+
+// mustKeepFlow reports whether an answered flow has to stay. In a pause its socket is on its way to
+// another process. A draining node still gets the client's next query, but the holder might not
+// forward the reply to a new port.
+func (l *loop) mustKeepFlow(c *conn) bool {
+	return l.engine.paused.Load() || l.engine.movedAway.Load() && l.repliesGoToHolder(c, l.serverSideOf(c).Local.Addr())
+}
+
+const (
+	maxSpareSockets = 64   // for each loop and address family; further ones are closed
+	plentyOfFiles   = 4096 // with fewer descriptors left, none is spent on a spare socket
+)
+
+// spareSockets are the sockets of finished DNS flows, for IPv4 and IPv6. They have neither a peer
+// nor a port, and each counts in the file budget.
+type spareSockets [2][]sock.FD
+
+func (s *spareSockets) towards(server netip.AddrPort) *[]sock.FD {
+	if server.Addr().Unmap().Is4() {
+		return &s[0]
+	}
+	return &s[1]
+}
+
+// keepSocket takes the socket from a flow that is about to be closed, if there is room for a spare.
+func (l *loop) keepSocket(c *conn) {
+	u, spares := &c.half[serverSide], l.flows.spares.towards(c.server.Addr())
+	if len(*spares) >= maxSpareSockets || l.engine.filesLeft() < plentyOfFiles || sock.Disconnect(u.fd) != 0 {
+		return
+	}
+	l.poller.Remove(u.fd)
+	l.engine.forceFiles(filesPerFlow)
+	*spares = append(*spares, u.fd)
+	u.fd = -1
+	u.gen++
+}
+
+// reuseSocket connects a spare socket to the server from a new random port; -1: there is none.
+func (l *loop) reuseSocket(server netip.AddrPort) sock.FD {
+	spares := l.flows.spares.towards(server)
+	last := len(*spares) - 1
+	if last < 0 {
+		return -1
+	}
+	fd := (*spares)[last]
+	*spares = (*spares)[:last]
+	l.engine.releaseFiles(filesPerFlow)
+	if !sock.Reconnect(fd, server) {
+		sock.Close(fd)
+		return -1
+	}
+	return fd
+}
+
+func (l *loop) closeSpareSockets() {
+	for _, spares := range l.flows.spares {
+		for _, fd := range spares {
+			sock.Close(fd)
+			l.engine.releaseFiles(filesPerFlow)
+		}
+	}
+	l.flows.spares = spareSockets{}
+}
