@@ -37,6 +37,9 @@ func TestPasswordGoesOnlyWhereItIsAllowed(t *testing.T) {
 	}
 	hears("two")
 	other.isAskedAgain(t)
+	s.apply(state.RemoveServer{Index: 1}, state.SetServer{Fields: state.FieldHealthPort, Server: state.Server{HealthPort: netip.MustParseAddrPort(other.at).Port()}})
+	other.isAskedAgain(t)
+	s.apply(state.SetServer{Fields: state.FieldHealthPort})
 	s.set(state.OptHealthPort, state.Int(int(netip.MustParseAddrPort(other.at).Port())))
 	other.isAskedAgain(t)
 	if heard := other.heard.Load(); heard != nil {

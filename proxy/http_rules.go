@@ -3,12 +3,14 @@ package proxy
 import (
 	"cmp"
 	"crypto/tls"
+	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"net/http"
 	"net/netip"
 	"time"
 
+	"pen/internal/health"
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/cookie"
 	"pen/proxy/internal/http1"
@@ -61,7 +63,7 @@ func (x *httpExchange) Route(head []byte) (_ http1.Edits, edited bool) {
 	}
 	return http1.Edits{
 		Entry: entry.headers, Routed: routed.headers, Path: p.path, Strip: p.strip, SetsCookie: p.cookies != nil,
-		Timeout: cmp.Or(routed.timeout, entry.timeout), Port: x.localPort(), Subject: x.from.subject,
+		Timeout: cmp.Or(routed.timeout, entry.timeout), Port: x.localPort(), Subject: x.from.subject, Certificate: x.from.certificate,
 	}, true
 }
 
@@ -70,16 +72,17 @@ func (x *httpExchange) localPort() uint16 {
 	return cmp.Or(x.from.port, x.entry.settings.Load().Listen.Addr.Port())
 }
 
-// certificateSubject returns the subject of the client's certificate, or nothing.
-func certificateSubject(s *tls.ConnectionState) string {
+// clientCertificate returns the client's certificate and its subject, or nothing.
+func clientCertificate(s *tls.ConnectionState) (_ *x509.Certificate, subject string) {
 	if len(s.PeerCertificates) == 0 {
-		return ""
+		return nil, ""
 	}
+	c := s.PeerCertificates[0]
 	var name pkix.RDNSequence // Subject.String would reorder the attributes
-	if _, err := asn1.Unmarshal(s.PeerCertificates[0].RawSubject, &name); err != nil {
-		return s.PeerCertificates[0].Subject.String()
+	if _, err := asn1.Unmarshal(c.RawSubject, &name); err != nil {
+		return c, c.Subject.String()
 	}
-	return name.String()
+	return c, name.String()
 }
 
 // beginSelection starts the search for a server of f.
@@ -113,7 +116,7 @@ func (x *httpExchange) fromServer(scratch *[]byte, data []byte, v *backend.Serve
 func (x *httpExchange) wire(r ownResponse, to http1.Request) (head, body string) {
 	var unrouted *http1.Edits
 	if rules := x.entry.httpRules.Load(); rules != nil {
-		unrouted = &http1.Edits{Entry: rules.headers, Port: x.localPort(), Subject: x.from.subject}
+		unrouted = &http1.Edits{Entry: rules.headers, Port: x.localPort(), Subject: x.from.subject, Certificate: x.from.certificate}
 	}
 	head, body = r.Wire(to)
 	return x.EditOwn(head, unrouted), body
@@ -126,7 +129,9 @@ func (f *frontend) fixedAnswer(entry *frontend, settings *state.HTTP, target *ht
 		return destination{answerer: f, cause: Redirected, response: http1.RedirectTo(settings.RedirectTo, target, strip)}
 	}
 	page := cmp.Or(f.errorPage.Load(), entry.errorPage.Load())
-	if page == nil || settings.Respond != http.StatusServiceUnavailable {
+	if body, _ := health.Unescape(settings.RespondBody); body != "" { // the parser has checked the escapes
+		page = &http1.Response{Status: int(settings.Respond), Body: body}
+	} else if page == nil || settings.Respond != http.StatusServiceUnavailable {
 		page = http1.StatusResponse(int(settings.Respond))
 	}
 	return destination{answerer: f, cause: Responded, response: page}

@@ -159,7 +159,7 @@ var ruleScenarios = []httpScenario{
 	{name: "respond needs no server", run: func(s *httpRig) {
 		s.own()
 		s.route("*/gone", "gone")
-		for status, want := range map[string]string{"410": "410 Gone\n", "204": "204 ", "503": "503 Service Unavailable\n"} {
+		for status, want := range map[string]string{"410": "410 Gone\n", `200 a\n\x00$b`: "200 a\n\x00$b", "204": "204 ", "503": "503 Service Unavailable\n"} {
 			s.apply(state.Set{Service: "gone", Option: state.OptRespond, Value: state.Text(status)})
 			s.want(s.do("POST", "/gone", strings.NewReader("order")), want)
 			s.client = s.newClient()

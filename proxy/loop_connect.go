@@ -246,7 +246,8 @@ func (l *loop) serveClient(c *conn, e proxyproto.Addrs, early []byte) {
 	var secure tls.ConnectionState
 	if conn := l.clientTLS(c); conn != nil {
 		secure = conn.ConnectionState()
-		from.secure, from.boundTo, from.subject = true, boundName(secure, &settings.TLS), certificateSubject(&secure)
+		from.secure, from.boundTo = true, boundName(secure, &settings.TLS)
+		from.certificate, from.subject = clientCertificate(&secure)
 	}
 	switch {
 	case settings.Dummy:

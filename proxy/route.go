@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"maps"
 	"net/netip"
@@ -100,7 +101,9 @@ type requester struct {
 	secure  bool
 	boundTo []byte // see boundName
 	port    uint16 // to which it has connected, by a PROXY header; 0: the listener's
-	subject string // of its certificate
+
+	certificate *x509.Certificate // nil: it has shown none
+	subject     string            // of that certificate
 }
 
 // boundName returns the SNI name of a client that may only reach the service which this name routes

@@ -71,6 +71,10 @@ func (a *CookieAttributes) set(name, value string) (err error) {
 		if a.Secure = true; value != "" {
 			return errors.New("write Secure without a value")
 		}
+	case "httponly": // always set
+		if value != "" {
+			return errors.New("HttpOnly is always set, and takes no value")
+		}
 	default:
 		return errors.New("unknown attribute; attributes: SameSite, Domain, Path, Max-Age, Secure")
 	}

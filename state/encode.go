@@ -245,9 +245,9 @@ func (c *coder) option(o *Option) {
 }
 
 func (c *coder) fields(f *ServerFields) {
-	c.uint16((*uint16)(f))
+	c.uint32((*uint32)(f))
 	if c.err == nil && *f&^allFields != 0 {
-		c.fail("unknown fields %#x", uint16(*f&^allFields))
+		c.fail("unknown fields %#x", uint32(*f&^allFields))
 	}
 }
 

@@ -130,9 +130,10 @@ const (
 	VarScheme
 	VarPort
 	VarCertSubject
+	VarCert // from level 6 on
 )
 
-var variableNames = []string{"$client", "$host", "$scheme", "$port", "$client_cert_subject"}
+var variableNames = []string{"$client", "$host", "$scheme", "$port", "$client_cert_subject", "$client_cert"}
 
 // ValuePart is a literal text and the variable that follows it, if any.
 type ValuePart struct {

@@ -1,5 +1,13 @@
 package state
 
+// PortFor returns the health_port that applies to server v, which may be nil; 0: there is none.
+func (h *Health) PortFor(v *Server) uint16 {
+	if v != nil && v.HealthPort != 0 {
+		return v.HealthPort
+	}
+	return uint16(h.Port)
+}
+
 // updateFailedAt replaces a server's FailedAt with next(FailedAt), if the slot still has that
 // address. A stale update is not an error.
 func (d *viewDraft) updateFailedAt(service string, i int, was Address, port uint16, next func(Time) Time) error {

@@ -17,6 +17,6 @@ type PasswordUse struct {
 // PasswordUse returns where the checks of server v would send a password, and whether they have one.
 func (s *Settings) PasswordUse(v *Server) (PasswordUse, bool) {
 	protocol, _, _ := strings.Cut(s.Health.Check, " ")
-	port := cmp.Or(uint16(s.Health.Port), v.Port, s.Listen.Addr.Port())
+	port := cmp.Or(s.Health.PortFor(v), v.Port, s.Listen.Addr.Port())
 	return PasswordUse{s.Health.PasswordFile, protocol, v.Host, port}, s.Health.PasswordFile != "" && v.Host != ""
 }

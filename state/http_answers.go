@@ -114,6 +114,38 @@ func (s Status) String() string {
 	return strconv.Itoa(int(s))
 }
 
+// maxRespondBody lets `respond` fit into a line of a file.
+const maxRespondBody = 3800
+
+// ParseRespond parses "STATUS [BODY]", or nothing. The body keeps its escapes.
+func ParseRespond(text string) (_ Status, body string, _ error) {
+	word, body, hasBody := strings.Cut(text, " ")
+	status, err := ParseStatus(word)
+	switch {
+	case err != nil || !hasBody:
+	case status == 0, status == 204, status == 205, status == 304:
+		err = fmt.Errorf("a response with status %d has no body", status)
+	case len(body) > maxRespondBody:
+		err = fmt.Errorf("a body has at most %d bytes", maxRespondBody)
+	case strings.Trim(body, " ") != body || strings.Contains(text, " #"):
+		err = errors.New(`write \x20 for a space around the body, and \x23 for a # that begins a word, which starts a comment in a file`)
+	default:
+		err = checkText(body)
+	}
+	return status, body, err
+}
+
+func respondOption() option {
+	return option{
+		name: "respond", kind: kindText,
+		parse: func(text string) error { _, _, err := ParseRespond(text); return err },
+		get: func(t optionTarget) Value {
+			return Text(strings.TrimSuffix(t.HTTP.Respond.String()+" "+t.HTTP.RespondBody, " "))
+		},
+		set: func(t optionTarget, v Value) { t.HTTP.Respond, t.HTTP.RespondBody, _ = ParseRespond(v.text) },
+	}
+}
+
 // AnswersAll reports whether the service answers every request by itself.
 func (h *HTTP) AnswersAll() bool { return h.Respond != 0 || h.RedirectTo.URL != "" }
 
@@ -128,11 +160,5 @@ func CheckCookieName(name string) error {
 func cookieOption() option {
 	o := textOption("cookie", func(t optionTarget) *string { return &t.HTTP.Cookie })
 	o.parse = CheckCookieName
-	return o
-}
-
-func responseTimeoutOption() option {
-	o := millisecondsOption("response_timeout", func(t optionTarget) *int { return &t.HTTP.ResponseTimeout })
-	o.low = 0
 	return o
 }

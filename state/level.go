@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -27,6 +28,8 @@ import (
 // certificates, and exact and wildcard paths in routes.
 //
 // Level 6 adds server numbers that differ from their slots, IfVacant, Rebalance and revisions.
+// It also adds health_fast_interval, a server's health_port, partial names in routes, the body of
+// `respond` and $client_cert.
 type Level uint32
 
 // SetLevel raises the level; a lower one changes nothing. The proposer must make sure that all
@@ -74,6 +77,8 @@ func requiredLevelOf(o Op) Level {
 	switch o := o.(type) {
 	case Set:
 		switch {
+		case o.Option == OptRespond && strings.Contains(o.Value.text, " "):
+			return 6
 		case len(o.Value.text) > MaxText, o.Option == OptTLSCertificate && strings.Contains(o.Value.text, PathSeparator),
 			o.Option == OptForwarded && o.Value == Int(int(ForwardedOff)):
 			return 5
@@ -85,11 +90,20 @@ func requiredLevelOf(o Op) Level {
 			return options[o.Option].level
 		}
 	case SetRoute:
-		if _, path := SplitPattern(o.Pattern); ParsePath(path).Kind != PathSegments {
+		switch name, path := SplitPattern(o.Pattern); {
+		case IsPartialName(name):
+			return 6
+		case ParsePath(path).Kind != PathSegments:
 			return 5
+		}
+	case SetHeader:
+		if parts, _ := SplitHeaderValue(o.Rule.Value); slices.ContainsFunc(parts, func(p ValuePart) bool { return p.Variable == VarCert }) {
+			return 6
 		}
 	case SetServer:
 		switch {
+		case o.Fields&FieldHealthPort != 0:
+			return 6
 		case o.Fields&FieldBackup != 0:
 			return 5
 		case o.Fields&(FieldOutUntil|FieldName|FieldDown|FieldState|FieldSilent) != 0:

@@ -24,7 +24,7 @@ type Set struct {
 }
 
 // ServerFields says which fields of a SetServer count.
-type ServerFields uint16
+type ServerFields uint32
 
 // The fields.
 const (
@@ -43,6 +43,7 @@ const (
 	FieldState
 	FieldSilent
 	FieldBackup
+	FieldHealthPort
 )
 
 // runtimeFields are the fields that change with events at run time. Configuration files never set

@@ -44,6 +44,9 @@ func millisecondsOption(name string, field func(optionTarget) *int) option {
 	return o
 }
 
+// orZero is a time that is 0 while it is not set.
+func orZero(o option) option { o.low = 0; return o }
+
 // autoOption is a number for which 0 means "auto": each node computes its own value.
 func autoOption(o option) option { o.words = []string{"auto"}; return o }
 

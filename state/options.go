@@ -75,6 +75,8 @@ const (
 	OptHealthPort     Option = 53
 	OptHealthHost     Option = 54
 
+	OptHealthFastInterval Option = 105 // milliseconds
+
 	OptClientConnMax    Option = 55
 	OptClientRate       Option = 56
 	OptClientPrefix     Option = 57
@@ -238,6 +240,8 @@ var options = [...]option{
 	OptHealthPort:     row(3, anyEngine, rangeOption("health_port", func(t optionTarget) *int { return &t.Health.Port }, 0, math.MaxUint16)),
 	OptHealthHost:     row(3, anyEngine, textOption("health_host", func(t optionTarget) *string { return &t.Health.Host })),
 
+	OptHealthFastInterval: row(6, anyEngine, orZero(millisecondsOption("health_fast_interval", func(t optionTarget) *int { return &t.Health.FastInterval }))),
+
 	OptClientConnMax:    row(3, proxied, rangeOption("client_conn_max", func(t optionTarget) *int { return &t.ClientLimits.ConnMax }, 0, maxConns)),
 	OptClientRate:       row(3, proxied, parsedOption("client_rate", ParseRate, func(t optionTarget) *Rate { return &t.ClientLimits.Rate })),
 	OptClientPrefix:     row(3, proxied, parsedOption("client_prefix", ParsePrefixLengths, func(t optionTarget) *PrefixLengths { return &t.ClientLimits.Prefix })),
@@ -271,9 +275,9 @@ var options = [...]option{
 	OptACMECAFile:  row(4, anyEngine, globalOption(textOption("acme_ca_file", func(t optionTarget) *string { return &t.ACME.CAFile }))),
 
 	OptCookie:          row(4, streams, cookieOption()),
-	OptRespond:         row(4, streams, parsedOption("respond", ParseStatus, func(t optionTarget) *Status { return &t.HTTP.Respond })),
+	OptRespond:         row(4, streams, respondOption()),
 	OptRedirectTo:      row(4, streams, redirectToOption()),
-	OptResponseTimeout: row(4, streams, responseTimeoutOption()),
+	OptResponseTimeout: row(4, streams, orZero(millisecondsOption("response_timeout", func(t optionTarget) *int { return &t.HTTP.ResponseTimeout }))),
 
 	OptLeastConn:          row(4, proxied, boolOption("leastconn", func(t optionTarget) *bool { return &t.LeastConn })),
 	OptWeightedRoundRobin: row(5, proxied, enumOption("weighted_roundrobin", func(t optionTarget) *WeightedRoundRobin { return &t.WeightedRoundRobin }, "off", "on", "sticky")),

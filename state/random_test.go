@@ -45,7 +45,7 @@ func anyValue(o Option) *rapid.Generator[Value] {
 		case kindBool:
 			return Bool(rapid.Bool().Draw(t, "bool"))
 		case kindText:
-			return Text(rapid.SampledFrom([]string{"", "10.0.0.9", "2001:db8::9", "::ffff:10.0.0.9", "5/10", "24 56", "on", "except 1", "/a\n/b", "nonsense"}).Draw(t, "text"))
+			return Text(rapid.SampledFrom([]string{"", "10.0.0.9", "2001:db8::9", "::ffff:10.0.0.9", "5/10", "24 56", "on", "except 1", "200 a  b", "/a\n/b", "nonsense"}).Draw(t, "text"))
 		case kindListen:
 			return Bind(Listen{anyText.Draw(t, "text"), netip.AddrPortFrom(anyAddr.Draw(t, "addr"), anyPort.Draw(t, "port"))})
 		}
@@ -81,13 +81,13 @@ var anyOp = rapid.OneOf(
 		return AppendNamedACL{anyListName.Draw(t, "list"), ACLEntry{Permit: rapid.Bool().Draw(t, "permit"), Addr: anyAddr.Draw(t, "addr"), Mask: anyMask.Draw(t, "mask")}}
 	}),
 	op(func(t *rapid.T) SetRoute {
-		patterns := rapid.SampledFrom([]string{"a.test", "A.test.", "*.test/api", "*", "*=/a/", "*/a*.b", "a..test"})
+		patterns := rapid.SampledFrom([]string{"a.test", "A.test.", "*.test/api", "*", "*=/a/", "*/a*.b", "*a*/b", "a..test"})
 		return SetRoute{Pattern: patterns.Draw(t, "pattern"), To: rapid.SampledFrom([]string{"", "web", "mail", "no name"}).Draw(t, "to"), Strip: rapid.Bool().Draw(t, "strip")}
 	}),
 	op(func(t *rapid.T) SetHeader {
 		return SetHeader{Rule: HeaderRule{
 			rapid.Bool().Draw(t, "response"), HeaderAction(rapid.IntRange(0, 4).Draw(t, "action")),
-			rapid.SampledFrom([]string{"Via", "via", "X-A", "TE"}).Draw(t, "name"), rapid.SampledFrom([]string{"", "a", "b $host"}).Draw(t, "value"),
+			rapid.SampledFrom([]string{"Via", "via", "X-A", "TE"}).Draw(t, "name"), rapid.SampledFrom([]string{"", "a", "b $host", "$client_cert"}).Draw(t, "value"),
 		}}
 	}),
 	op(func(t *rapid.T) RemoveNamedACL { return RemoveNamedACL{anyListName.Draw(t, "list")} }),
@@ -139,9 +139,9 @@ var anySetServer = op(func(t *rapid.T) SetServer {
 		Soft: anyInt.Draw(t, "soft"), Hard: anyInt.Draw(t, "hard"), Weight: anyInt.Draw(t, "weight"),
 		Prio: anyInt.Draw(t, "prio"), ACL: List{anyInt.Draw(t, "acl"), anyListName.Draw(t, "acl name")}, FailedAt: anyTime.Draw(t, "mark"),
 		Name: rapid.SampledFrom([]string{"", "www1", "www2", "7up"}).Draw(t, "called"), Down: anyDown.Draw(t, "down"), Silent: anyDown.Draw(t, "silent"),
-		Backup: Backup(rapid.IntRange(0, len(BackupModes)).Draw(t, "backup")),
+		Backup: Backup(rapid.IntRange(0, len(BackupModes)).Draw(t, "backup")), HealthPort: anyPort.Draw(t, "health port"),
 	}
-	o.Fields = ServerFields(rapid.Uint16Range(0, uint16(allFields)).Draw(t, "fields"))
+	o.Fields = ServerFields(rapid.Uint32Range(0, uint32(allFields)).Draw(t, "fields"))
 	o.Server = from // unnamed fields and all: they do not count
 	return o
 })

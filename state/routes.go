@@ -76,7 +76,7 @@ func SplitPattern(pattern string) (name, path string) {
 }
 
 // ParsePattern parses NAME[PATH] and returns its canonical form, with the name in lower case and
-// without a final dot. NAME is a host name, "*." before one, or "*". For PATH see PathKind. A pattern
+// without a final dot. For NAME see NameMatches, and for PATH see PathKind. A pattern
 // that no request could match is an error.
 func ParsePattern(text string) (string, error) {
 	if strings.Contains(text, "://") {
@@ -101,14 +101,12 @@ const (
 )
 
 func checkPatternName(name string) error {
-	host := strings.TrimPrefix(name, "*.")
+	host := strings.ReplaceAll(name, "*", "x")
 	switch {
-	case name == "*":
-		return nil
 	case name == "":
 		return errors.New("it begins with a name, or with * for all names")
-	case strings.Contains(host, "*"):
-		return errors.New("* stands alone, or before the first dot as in *.example.com")
+	case strings.Count(name, "*") > 2, strings.Contains(name, "**"):
+		return errors.New("a name has at most two *, with text between them")
 	case strings.Contains(host, ":"):
 		return errors.New("names are compared without a port")
 	case strings.ContainsFunc(host, func(r rune) bool { return r > '~' }):
@@ -139,6 +137,9 @@ func (d *viewDraft) setRoute(o SetRoute) error {
 	}
 	if s.Routes.set(pattern, o.route()); len(s.Routes) > MaxRoutes {
 		return fmt.Errorf("at most %d routes are allowed", MaxRoutes)
+	}
+	if hasPartialName(pattern) && s.Routes.countPartial() > MaxPartialRoutes {
+		return fmt.Errorf("at most %d routes with * for part of a name are allowed; names like *.example.com do not count", MaxPartialRoutes)
 	}
 	return nil
 }

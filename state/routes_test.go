@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -20,7 +21,7 @@ func TestPatternsHaveOneSpelling(t *testing.T) {
 
 func TestPatternsThatCanNeverMatch(t *testing.T) {
 	for text, want := range map[string]string{
-		"/api": "begins with a name", "https://a.test": "URL", "a.test:443": "port", "a.*.test": "* stands alone", "*a.test": "* stands alone",
+		"/api": "begins with a name", "https://a.test": "URL", "a.test:443": "port", "*a*b*": "at most two *", "**.test": "text between",
 		"a..test": "each dot", ".test": "each dot", "bücher.test": "xn--", "a.test=/x/*": "no *", "*/*/*": "one *", "a.test=": "each dot", "a.test/x?y": "query", "a.test/%41": "percent",
 		"a.test//": "no //", "a.test/x/../y": "no //", strings.Repeat("a.", 130): "253",
 	} {
@@ -50,5 +51,18 @@ func TestRoutesAreMergedOneByOne(t *testing.T) {
 	}
 	if d := cmp.Diff(before, have.Services[0].Routes); d != "" {
 		t.Errorf("the earlier view has changed:\n%s", d)
+	}
+}
+
+func TestPartialNamesAreBounded(t *testing.T) {
+	var ops []Op
+	for i := range MaxPartialRoutes + 1 {
+		ops = append(ops, SetRoute{Pattern: fmt.Sprint("*.a", i), To: "a"}, SetRoute{Pattern: fmt.Sprint("*a", i), To: "a"})
+	}
+	if _, err := New().View().Preview(Command{Ops: ops[:len(ops)-1]}); err != nil {
+		t.Errorf("at the limit: %v", err)
+	}
+	if _, err := New().View().Preview(Command{Ops: ops}); err == nil || !strings.Contains(err.Error(), "at most 256 routes") {
+		t.Errorf("beyond the limit: got %v, want an error that names it", err)
 	}
 }

@@ -102,9 +102,16 @@ var serverFields = []serverField{
 		same: func(a, b *Server) bool { return a.Backup == b.Backup },
 		set:  func(to, from *Server) { to.Backup = from.Backup },
 	},
+	{
+		bit: FieldHealthPort, name: "health_port",
+		text: func(s *Server) string { return fmt.Sprint(s.HealthPort) },
+		code: func(c *coder, s *Server) { c.uint16(&s.HealthPort) },
+		same: func(a, b *Server) bool { return a.HealthPort == b.HealthPort },
+		set:  func(to, from *Server) { to.HealthPort = from.HealthPort },
+	},
 }
 
-const allFields = FieldBackup<<1 - 1
+const allFields = FieldHealthPort<<1 - 1
 
 func numberField(bit ServerFields, name string, field func(*Server) *int) serverField {
 	return serverField{
@@ -127,7 +134,7 @@ func (s *Server) setAddress(a Address, port uint16) {
 // normalize validates the operation and returns it with only the named fields set.
 func (o SetServer) normalize() (SetServer, error) {
 	if o.Fields&^allFields != 0 {
-		return o, fmt.Errorf("unknown fields %#x", uint16(o.Fields&^allFields))
+		return o, fmt.Errorf("unknown fields %#x", uint32(o.Fields&^allFields))
 	}
 	var s Server
 	for _, f := range serverFields {

@@ -141,6 +141,10 @@ type Health struct {
 	Host     string // the server's name for HTTP and TLS; empty: its address
 	AllDown  AllDown
 
+	// FastInterval replaces Interval while the last result contradicts the server's status, from level
+	// 6 on; 0: a quarter of Interval.
+	FastInterval int
+
 	// The login of the checks, from level 4 on. The password itself is never part of the state.
 	User         string // empty: the check's default
 	PasswordFile string // empty: no password; see PasswordUse
@@ -200,6 +204,8 @@ type HTTP struct {
 	// From level 5 on.
 	CookieAttributes CookieAttributes
 	Maintenance      Maintenance
+
+	RespondBody string // with the escapes of a file, from level 6 on; empty: the status in words
 }
 
 // Forwarded says what happens to the X-Forwarded-For and X-Forwarded-Proto that a client sends.

@@ -85,6 +85,8 @@ type Server struct {
 	State ServerState
 	// Backup keeps the server in reserve, from level 5 on.
 	Backup Backup
+	// HealthPort replaces the service's Health.Port unless it is 0, from level 6 on.
+	HealthPort uint16
 	// Down is what health checks have found, from level 3 on.
 	Down Down
 	// Silent is set while the server accepts connections but answers no client, from level 3 on.

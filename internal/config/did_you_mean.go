@@ -153,3 +153,15 @@ func nearestCheck(word string) string {
 	}
 	return nearest(word, checkNames())
 }
+
+// suggestChoice returns what may be meant by a word that is not among the choices of an argument.
+func (s *Statement) suggestChoice(word string, among []string) string {
+	switch k := s.Keyword; {
+	case len(s.Args) > 0 || !k.Negatable || !k.BareAllowed:
+	case word == "off":
+		return "no " + k.Name
+	case word == "on":
+		return k.Name
+	}
+	return nearest(word, among)
+}

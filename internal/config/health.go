@@ -29,6 +29,7 @@ var healthKeywords = []Keyword{
 		reply: queryReply(func(s *state.Settings) string { return s.Health.Check }),
 	},
 	milliseconds(state.OptHealthInterval, "time between two checks of a server; fractions like 0.5 are allowed"),
+	optionalMilliseconds(state.OptHealthFastInterval, "time between two checks while a server is about to go down or up"),
 	milliseconds(state.OptHealthTimeout, "how long a check may take; fractions like 0.5 are allowed"),
 	notOriginal(number(state.OptHealthRise, count(1, 1000), "successful checks in a row after which a server is up")),
 	notOriginal(number(state.OptHealthFall, count(1, 1000), "failed checks in a row after which a server is down")),
@@ -94,7 +95,10 @@ func (c *checks) health(s *state.Service) {
 	check, err := health.ParseText(h.Check)
 	if h.Check == "" || err != nil || check.None() {
 		c.noEffect(s, "health", state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort, state.OptHealthHost, state.OptHealthAllDown,
-			state.OptHealthUser, state.OptHealthPasswordFile, state.OptHealthDatabase)
+			state.OptHealthUser, state.OptHealthPasswordFile, state.OptHealthDatabase, state.OptHealthFastInterval)
+		if i := slices.IndexFunc(s.Servers, hasHealthPort); i >= 0 {
+			c.warnf(position{s.Name, "server", i}, "health_port of a server has no effect without health")
+		}
 		if s.OnDown == state.OnDownReset {
 			c.warnf(position{s.Name, "on_down", 0}, "on_down reset acts like on_down close without health")
 		}
@@ -103,7 +107,7 @@ func (c *checks) health(s *state.Service) {
 	at := position{s.Name, "health", 0}
 	name, _, _ := strings.Cut(h.Check, " ")
 	switch udp := s.Protocol == state.UDP; {
-	case check.Program() != "" || h.Port != 0:
+	case check.Program() != "" || allHaveHealthPort(s):
 	case udp && check.Network(udp) != "udp":
 		c.warnf(at, "health %s connects by TCP to servers of a service with protocol udp: name a TCP port with health_port, or use health udp or dns", name)
 	case !udp && check.Network(udp) == "udp":
@@ -126,10 +130,18 @@ func (c *checks) health(s *state.Service) {
 	}
 }
 
-// usesPort reports whether a server of s has that port.
+func hasHealthPort(v state.Server) bool { return v.HealthPort != 0 }
+
+// allHaveHealthPort reports whether a health_port applies to each server of s.
+func allHaveHealthPort(s *state.Service) bool {
+	lacks := func(v state.Server) bool { return v.Usable() && !hasHealthPort(v) }
+	return s.Health.Port != 0 || len(s.Servers) > 0 && len(s.Discoveries) == 0 && !slices.ContainsFunc(s.Servers, lacks)
+}
+
+// usesPort reports whether a server of s has that port, and no health_port of its own.
 func usesPort(s *state.Service, port uint16) bool {
 	for i := range s.Servers {
-		if s.Servers[i].Port == port {
+		if s.Servers[i].Port == port && !hasHealthPort(s.Servers[i]) {
 			return true
 		}
 	}

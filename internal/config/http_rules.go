@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/health"
 	"pen/state"
 )
 
@@ -27,7 +28,7 @@ var ruleKeywords = []Keyword{
 		NoArgs: []Arg{headerDirection, headerName},
 		Help:   "change a header of each request or response",
 		details: []string{
-			"VALUE is the rest of the line, and may contain $client, $host, $scheme, $port and $client_cert_subject",
+			"VALUE is the rest of the line, and may contain $client, $host, $scheme, $port, $client_cert and $client_cert_subject",
 			"set and remove replace the earlier rules for that header; no header deletes them",
 			"the rules of the service that listens apply first, then those of the routed service",
 		},
@@ -55,22 +56,31 @@ var ruleKeywords = []Keyword{
 		func(text string) error { _, err := state.ParseCookieAttributes(text); return err }, Arg{Name: "LIST", Type: TypeWords}),
 		"LIST is written as in Set-Cookie, for example SameSite=None Domain=example.com Max-Age=86400",
 		"the defaults are SameSite=Lax, Path=/ and, with TLS, Secure; SameSite=unset leaves that attribute out"),
-	withDetails(parsedKeyword(state.OptRespond, true, "answer every request with this status, without a server",
-		func(text string) error { _, err := state.ParseStatus(text); return err }, Arg{Name: "STATUS", Type: TypeText}),
-		"with 503 the body is the error_page, if there is one"),
-	responseTimeoutKeyword(),
+	withDetails(respondKeyword(),
+		"with 503 the default body is the error_page, if there is one"),
+	withDetails(optionalMilliseconds(state.OptResponseTimeout, "answer with 504 if a server takes longer to begin its response"),
+		"the time runs from the end of the request to the end of the response's head"),
 }
 
-func responseTimeoutKeyword() Keyword {
-	k := withNo(milliseconds(state.OptResponseTimeout, "answer with 504 if a server takes longer to begin its response"), state.OptResponseTimeout, 0)
-	k.details = []string{"the time runs from the end of the request to the end of the response's head"}
-	k.reply = queryReply(func(s *state.Settings) string {
-		if s.HTTP.ResponseTimeout == 0 {
-			return "off"
+func respondKeyword() Keyword {
+	k := parsedKeyword(state.OptRespond, true, "answer every request with this status and body, without a server", checkRespond,
+		Arg{Name: "STATUS", Type: TypeText}, Arg{Name: "BODY", Type: TypeWords, Optional: true})
+	withoutBody := k.ops
+	k.ops = func(s *Statement, e *environment) ([]state.Op, error) {
+		if len(s.Args) < 2 {
+			return withoutBody(s, e)
 		}
-		return inSeconds(s.HTTP.ResponseTimeout)
-	})
+		return []state.Op{set(s, state.OptRespond, state.Text(s.Args[0].Text+" "+s.restOfLine(1)))}, nil
+	}
 	return k
+}
+
+func checkRespond(text string) error {
+	_, body, err := state.ParseRespond(text)
+	if err == nil {
+		_, err = health.Unescape(body)
+	}
+	return err
 }
 
 func headerOps(s *Statement, e *environment) ([]state.Op, error) {
@@ -84,20 +94,28 @@ func headerOps(s *Statement, e *environment) ([]state.Op, error) {
 	return []state.Op{state.SetHeader{Service: s.Service, Rule: rule}}, nil
 }
 
-// headerRule returns the rule of a `header` statement. Its value keeps the distances between words.
+// headerRule returns the rule of a `header` statement.
 func (s *Statement) headerRule() state.HeaderRule {
 	rule := state.HeaderRule{Response: s.Args[0].Text == "response", Name: s.Args[1].Text}
 	if s.No {
 		return rule
 	}
 	rule.Action, rule.Name = state.HeaderSet+state.HeaderAction(slices.Index(state.HeaderActions, s.Args[1].Text)), s.Args[2].Text
-	for i, word := range s.Args[3:] {
-		if before := s.Args[i+2]; i > 0 {
-			rule.Value += strings.Repeat(" ", max(1, word.Column-before.Column-len(before.Text)))
-		}
-		rule.Value += word.Text
-	}
+	rule.Value = s.restOfLine(3)
 	return rule
+}
+
+// restOfLine returns the arguments after the first n, with the distances between them.
+func (s *Statement) restOfLine(n int) string {
+	var text strings.Builder
+	for i, word := range s.Args[n:] {
+		if i > 0 {
+			before := s.Args[n+i-1]
+			text.WriteString(strings.Repeat(" ", max(1, word.Column-before.Column-len(before.Text))))
+		}
+		text.WriteString(word.Text)
+	}
+	return text.String()
 }
 
 func headerLines(s *state.Service) (all []string) {
@@ -115,6 +133,9 @@ func (c *checks) rules(s *state.Service) {
 	}
 	if s.HTTP.Cookie == "" {
 		c.noEffect(s, "cookie", state.OptCookieAttributes)
+	}
+	if body := s.HTTP.RespondBody; len(body) > 1 && (body[0] == '"' || body[0] == '\'') && body[len(body)-1] == body[0] {
+		c.warnf(position{s.Name, "respond", 0}, "respond: the quotes are sent as part of the body")
 	}
 	for _, rule := range s.Headers {
 		at := position{s.Name, "header " + rule.Header(), 0}

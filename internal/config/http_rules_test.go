@@ -16,7 +16,7 @@ service a
 listen 80
 http
 cookie route
-cookie_attributes path=/app; SameSite=None
+cookie_attributes path=/app; SameSite=None; HttpOnly
 response_timeout 2.5
 header request set X-Real-IP $client
 header response add Link </a>;  title="a#b" # a comment
@@ -29,7 +29,7 @@ redirect to https://b.test$path 308
 service c
 redirect to /b
 redirect https
-respond 410
+respond 410  {"a":  "b#$c"}\n # a comment
 `)
 	a := first.View.Service("a")
 	equal(t, "rules", headerLines(a), []string{"header request set X-Real-IP $client", `header response add Link </a>;  title="a#b"`, "header response remove server"})
@@ -37,7 +37,7 @@ respond 410
 	equal(t, "settings", []state.HTTP{a.HTTP, first.View.Service("b").HTTP, first.View.Service("c").HTTP}, []state.HTTP{
 		{Heads: true, Cookie: "route", CookieAttributes: state.CookieAttributes{SameSite: "None", Path: "/app"}, ResponseTimeout: 2500},
 		{RedirectTo: state.Redirect{URL: "https://b.test", WithPath: true, Status: 308}},
-		{RedirectPort: 443, Respond: 410},
+		{RedirectPort: 443, Respond: 410, RespondBody: `{"a":  "b#$c"}\n`},
 	})
 	if ops := state.Diff(first.View, planned(t, writtenPlan(t, first)).View); len(ops) > 0 {
 		t.Errorf("written and read, it differs by %v", ops)
@@ -61,6 +61,10 @@ func TestMistakesInRules(t *testing.T) {
 		"header request":                      "without a value",
 		"cookie a=b":                          "not a valid cookie name",
 		"cookie_attributes SameSite=No":       "SameSite is Lax, Strict, None or unset",
+		"respond 204 a":                       "has no body",
+		"respond 200 a #b":                    "starts a comment",
+		`respond 200 a\b`:                     "after a backslash",
+		"maintenance off":                     `did you mean "no maintenance"`,
 		"respond 101":                         "not a status from 200 to 599",
 		"redirect to":                         "write to URL",
 		"redirect to example.com":             "neither a URL",

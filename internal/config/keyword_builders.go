@@ -179,6 +179,18 @@ func milliseconds(o state.Option, help string) Keyword {
 	}
 }
 
+// optionalMilliseconds is milliseconds with a `no` form, which stores 0.
+func optionalMilliseconds(o state.Option, help string) Keyword {
+	k := withNo(milliseconds(o, help), o, 0)
+	k.reply = queryReply(func(s *state.Settings) string {
+		if n := s.Get(o).Int(); n != 0 {
+			return inSeconds(n)
+		}
+		return "off"
+	})
+	return k
+}
+
 // parsedKeyword builds a keyword for a text option whose syntax is validated by parse.
 func parsedKeyword(o state.Option, negatable bool, help string, parse func(string) error, args ...Arg) Keyword {
 	return Keyword{

@@ -18,7 +18,8 @@ var routeKeyword = Keyword{
 	Help:   "send clients that ask for a name to another service",
 	details: []string{
 		"with http it matches Host and path, otherwise the name in the TLS handshake",
-		"the exact name wins, then the longest *.example.com, then *",
+		"up to two * in NAME match any characters, also dots: *.example.com, static*, *shop*",
+		"the exact name wins, then the name with the most characters besides *",
 		"NAME/api matches /api and all below it; NAME=/api matches only /api",
 		"one * in PATH matches any characters, also slashes: NAME/api*, NAME/*.php, NAME/app/*.php",
 		"within a name, an exact path wins, then the longest text before *, then the longest after it",

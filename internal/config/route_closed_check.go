@@ -56,9 +56,8 @@ func (c *checks) hasEntries(l state.List) bool {
 // opens returns the paths under r's name by which r leads to what refusal closes. Both are routes of s.
 func (r *parsedRoute) opens(refusal *parsedRoute, s *state.Service) (state.Path, bool) {
 	path := refusal.path
-	domain, wild := strings.CutPrefix(refusal.name, "*")
 	switch {
-	case r.name != refusal.name && (!wild || !strings.HasSuffix(r.name, domain)):
+	case r.name != refusal.name && !takesHostsFrom(r.name, refusal.name):
 		return path, false
 	case r.name != refusal.name && r.path != path && encloses(r.path, path): // the name wins
 		return path, true
@@ -74,6 +73,17 @@ func (r *parsedRoute) opens(refusal *parsedRoute, s *state.Service) (state.Path,
 		return path, encloses(r.path, path)
 	}
 	return path, false
+}
+
+// takesHostsFrom reports whether some host matches both names, and goes to the first.
+func takesHostsFrom(name, other string) bool {
+	if !strings.Contains(name, "*") || !strings.Contains(other, "*") {
+		return state.NameMatches(other, name)
+	}
+	a, b := strings.Split(name, "*"), strings.Split(other, "*")
+	endA, endB := a[len(a)-1], b[len(b)-1]
+	return state.CompareNames(name, other) < 0 &&
+		(strings.HasPrefix(a[0], b[0]) || strings.HasPrefix(b[0], a[0])) && (strings.HasSuffix(endA, endB) || strings.HasSuffix(endB, endA))
 }
 
 // encloses reports whether outer matches the shortest path of inner, and is no exception from inner.

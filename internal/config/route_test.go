@@ -73,6 +73,9 @@ func TestCheckOfClosedPaths(t *testing.T) {
 		{"*/a/b closed, a.test shop, a.test/a closed", ""},
 		{"*.test/admin closed, a.example shop", ""},
 		{"* closed, a.test shop", ""},
+		{"a*/admin closed, a.test shop", "a.test/admin closed"},
+		{"*.test/admin closed, static* shop", "static*/admin closed"},
+		{"*.test/admin closed, a* shop, a*.example shop", ""},
 	} {
 		routes, want := c[0], c[1]
 		if got := advice(routes); got != want {

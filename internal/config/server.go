@@ -10,7 +10,7 @@ import (
 )
 
 // serverKeys are the keys of `server N KEY VALUE ...`.
-var serverKeys = []string{"acl", "address", "backup", "blacklist", "hard", "max", "name", "port", "prio", "state", "weight"}
+var serverKeys = []string{"acl", "address", "backup", "blacklist", "hard", "health_port", "max", "name", "port", "prio", "state", "weight"}
 
 // serverActions are the actions of `server N`. They take no value, are not settings, and exist only
 // on the control port.
@@ -141,6 +141,9 @@ func setPair(op *state.SetServer, key string, value Value, e *environment) error
 	case "hard":
 		op.Fields |= state.FieldHard
 		server.Hard = value.Int
+	case "health_port":
+		op.Fields |= state.FieldHealthPort
+		server.HealthPort = uint16(value.Int)
 	case "max":
 		op.Fields |= state.FieldSoft
 		server.Soft = value.Int
@@ -372,7 +375,7 @@ func (r *parser) pairWant(key string) string {
 	switch key {
 	case "address":
 		return "a name, an address or a path"
-	case "port":
+	case "port", "health_port":
 		return "a number from 0 to 65535 or the name of a service"
 	case "acl":
 		return listArg.want()
@@ -414,10 +417,10 @@ func (r *parser) pair(key string, value field) int {
 			r.fail(value.column, fmt.Sprintf("state %q", value.text), r.pairWant(key), nearest(value.text, state.ServerStates))
 		}
 		return 0
-	case "port":
+	case "port", "health_port":
 		n, ok := servicePort(value.text)
 		if !ok {
-			r.fail(value.column, fmt.Sprintf("port %q", value.text), r.pairWant(key), "")
+			r.fail(value.column, fmt.Sprintf("%s %q", key, value.text), r.pairWant(key), "")
 		}
 		return n
 	}

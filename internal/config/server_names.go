@@ -19,9 +19,9 @@ const noName = "-"
 var reservedNames = []string{"abuse", "add", "all", "any", "default", "delete", "down", "drain", "emergency", "forever", "maint", "no", "none", "off", "on", "ready", "remove", "server", "up"}
 
 // CheckServerName returns an error for an invalid server name. That includes words that have a
-// meaning after `server`, except backup, which is a common name.
+// meaning after `server`, except backup and health_port, which released versions accept as names.
 func CheckServerName(name string) error {
-	if slices.Contains(reservedNames, name) || isServerKey(name) && name != "backup" || isServerAction(name) {
+	if slices.Contains(reservedNames, name) || isServerKey(name) && name != "backup" && name != "health_port" || isServerAction(name) {
 		return fmt.Errorf("%q is a reserved keyword", name)
 	}
 	return state.CheckServerName(name)

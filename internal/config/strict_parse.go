@@ -229,7 +229,7 @@ func (r *parser) arg(s *Statement, what string, a Arg, w field) Value {
 		}
 	case TypeEnum:
 		if !slices.Contains(a.Among, w.text) {
-			r.fail(w.column, fmt.Sprintf("%q for %s", w.text, what), a.want(), nearest(w.text, a.Among))
+			r.fail(w.column, fmt.Sprintf("%q for %s", w.text, what), a.want(), s.suggestChoice(w.text, a.Among))
 		}
 	case TypeListen:
 		_, err = parseListen(w.text)

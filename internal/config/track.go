@@ -18,6 +18,7 @@ import (
 type Tracking struct {
 	Tracks            []Track
 	Interval, Timeout time.Duration // 0: see WithDefaults, as for Rise and Fall
+	FastInterval      time.Duration // see health.Plan
 	Rise, Fall        int
 	Serve             bool // `track_all_down serve`
 	ExpectOne         bool // `track_expect one`
@@ -100,6 +101,7 @@ var trackKeywords = []Keyword{
 		},
 	}),
 	trackTime("track_interval", "time between two runs of a tracked check; fractions like 0.5 are allowed [1]", func(t *Tracking) *time.Duration { return &t.Interval }),
+	trackTime("track_fast_interval", "time between two runs while a tracked check is about to go down or up", func(t *Tracking) *time.Duration { return &t.FastInterval }),
 	trackTime("track_timeout", "how long a tracked check may take; fractions like 0.5 are allowed [1]", func(t *Tracking) *time.Duration { return &t.Timeout }),
 	trackCount("track_rise", "successful runs in a row after which a tracked check is up [1]", func(t *Tracking) *int { return &t.Rise }),
 	trackCount("track_fall", "failed runs in a row after which a tracked check is down [2]", func(t *Tracking) *int { return &t.Fall }),
@@ -150,7 +152,12 @@ func trackSetting(name string, arg Arg, help string, set func(*Statement, *Track
 func trackTime(name, help string, field func(*Tracking) *time.Duration) Keyword {
 	return trackSetting(name, Arg{Name: "SECONDS", Type: TypeSeconds, Min: state.MinHealthTime, Max: state.MaxHealthTime}, help,
 		func(s *Statement, t *Tracking) { *field(t) = time.Duration(s.Args[0].Int) * time.Millisecond },
-		func(t *Tracking) string { return inSeconds(int(field(t).Milliseconds())) })
+		func(t *Tracking) string {
+			if *field(t) == 0 {
+				return ""
+			}
+			return inSeconds(int(field(t).Milliseconds()))
+		})
 }
 
 func trackCount(name, help string, field func(*Tracking) *int) Keyword {

@@ -18,7 +18,7 @@ var extensionOptions = []state.Option{
 	state.OptDirectLink, state.OptTarpit,
 	state.OptForwarded, state.OptHTTPReuse, state.OptHTTPLog, state.OptRedirect, state.OptErrorPage, state.OptACMEDir,
 	state.OptCookie, state.OptCookieAttributes, state.OptRespond, state.OptMaintenance, state.OptResponseTimeout,
-	state.OptHealth, state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort,
+	state.OptHealth, state.OptHealthInterval, state.OptHealthFastInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort,
 	state.OptHealthHost, state.OptHealthUser, state.OptHealthDatabase, state.OptHealthPasswordFile, state.OptHealthAllDown,
 	state.OptClientConnMax, state.OptClientRate, state.OptClientPrefix, state.OptClientExempt,
 	state.OptQueue, state.OptQueueTimeout, state.OptOnDown, state.OptServeStandby,

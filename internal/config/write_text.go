@@ -201,6 +201,9 @@ func (w writer) server(i int, s *state.Server) {
 	if s.Backup != state.BackupOff {
 		condition += " backup " + s.Backup.String()
 	}
+	if s.HealthPort != 0 {
+		condition += fmt.Sprintf(" health_port %d", s.HealthPort)
+	}
 	w.line("server %d acl %v%s port %d max %d hard %d weight %d prio %d%s%s", i, s.ACL, address, s.Port, s.Soft, s.Hard, s.Weight, s.Prio, name, condition)
 }
 

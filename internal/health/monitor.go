@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"container/heap"
 	"context"
 	"math/rand/v2"
@@ -26,6 +27,8 @@ type Plan struct {
 	// applies again and its last results count towards Rise or Fall, so one more like them can
 	// decide.
 	ObserveOnly bool
+	// FastInterval replaces Interval while the last result contradicts the status; 0: a quarter of it.
+	FastInterval time.Duration
 }
 
 // Result is what a check has found.
@@ -254,10 +257,11 @@ func (m *Monitor[K]) reschedule(w *watch[K]) {
 	if w.ended {
 		return
 	}
-	pause := w.Interval - rand.N(w.Interval/10+1)
+	pause := w.Interval
 	if w.inTransition() {
-		pause /= fastIntervalDivisor
+		pause = cmp.Or(w.FastInterval, pause/fastIntervalDivisor)
 	}
+	pause -= rand.N(pause/10 + 1)
 	if w.began.Before(w.Due) {
 		pause = 0
 	}

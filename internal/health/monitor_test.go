@@ -309,3 +309,27 @@ func TestAThousandRehearsals(t *testing.T) {
 		}
 	})
 }
+
+func TestFastInterval(t *testing.T) {
+	for fast, want := range map[time.Duration]time.Duration{0: time.Second / 4, time.Second: time.Second, 3 * time.Second: 3 * time.Second} {
+		watching(t, func(f *fleet) {
+			p := everySecond
+			p.FastInterval, p.Fall, p.Rise = fast, 3, 3
+			plans := f.plans(2, p)
+			p.Server, p.Down = f.server(1), true
+			plans[1] = p // rises while the other falls
+			f.set(f.ill, true, 0)
+			f.Set(plans)
+			time.Sleep(10 * time.Second)
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			for server := range 2 {
+				for i, want := range []time.Duration{want, want, time.Second} {
+					if got := f.tried[server][i+1] - f.tried[server][i]; got < want*9/10 || got > want+minWakeInterval {
+						t.Errorf("fast interval %v, server %d: pause %d is %v, want %v", fast, server, i, got, want)
+					}
+				}
+			}
+		})
+	}
+}

@@ -2,8 +2,7 @@ package health
 
 import "errors"
 
-// fastIntervalDivisor shortens the interval while the last result contradicts the server's status,
-// like haproxy's fastinter.
+// fastIntervalDivisor gives the default of Plan.FastInterval.
 const fastIntervalDivisor = 4
 
 // inTransition reports whether the last result contradicts the server's status.

@@ -3,6 +3,12 @@
 package process
 
 import (
+	"crypto/tls"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -54,4 +60,46 @@ cookie route
 	d.wantReply("no header request X-Origin", "")
 	contains(t, "diff", d.ask("diff"), "header request set X-Origin $scheme://$host:$port")
 	contains(t, "a rule that is gone", d.ask("no header request X-Origin"), "error: ", "no rule for header request x-origin")
+}
+
+func TestClientCertificateInAHeader(t *testing.T) {
+	t.Parallel()
+	d, pem := place(t), rig.Certificate(t)
+	pair, err := tls.X509KeyPair([]byte(pem), []byte(pem))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header["Client-Cert"]) }))
+	defer server.Close()
+	rig.WriteFile(t, d.dir, "cert.pem", pem)
+	d.start("-F", rig.WriteFile(t, d.dir, "conf", `http
+ssl_certificate cert.pem
+ssl_ca_file cert.pem
+ssl_client_certificate request
+ssl_alpn h2,http/1.1
+header request set Client-Cert :$client_cert:
+`+serverLine(server.Listener.Addr().String())), "{listen}")
+	visitTwice := func(config *tls.Config, major int, want string) {
+		config.InsecureSkipVerify, config.ClientSessionCache = true, tls.NewLRUClientSessionCache(1)
+		for _, resumed := range []bool{false, true} {
+			transport := &http.Transport{TLSClientConfig: config.Clone(), ForceAttemptHTTP2: major == 2, DisableKeepAlives: true}
+			request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+d.block.Listen(), nil)
+			request.Header.Set("Client-Cert", "forged")
+			r, err := transport.RoundTrip(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got, _ := io.ReadAll(r.Body)
+			r.Body.Close()
+			if string(got) != want || r.ProtoMajor != major || r.TLS.DidResume != resumed {
+				t.Errorf("got %s by %s, resumed %v; want %s by HTTP/%d, resumed %v", got, r.Proto, r.TLS.DidResume, want, major, resumed)
+			}
+		}
+	}
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		for _, major := range []int{1, 2} {
+			visitTwice(&tls.Config{MaxVersion: version}, major, "[]")
+			visitTwice(&tls.Config{MaxVersion: version, Certificates: []tls.Certificate{pair}}, major, "[:"+base64.StdEncoding.EncodeToString(pair.Certificate[0])+":]")
+		}
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"syscall"
 
 	"pen/internal/base/spool"
 )
@@ -15,7 +16,7 @@ func (u *User) Denied(names ...string) (denied string) {
 	}
 	u.RunAs(func() {
 		for _, name := range names {
-			f, err := os.Open(name)
+			f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a named pipe would wait for a writer
 			if errors.Is(err, fs.ErrPermission) {
 				denied = name
 				return

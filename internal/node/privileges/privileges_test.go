@@ -206,3 +206,14 @@ func TestDataDirectoryMustStayReachable(t *testing.T) {
 	}
 	run("behind a closed door", "", "cannot use "+data+": it must own it")
 }
+
+func TestDeniedDoesNotWaitForAPipe(t *testing.T) {
+	tier.NeedRoot(t)
+	pipe := filepath.Join(t.TempDir(), "pipe")
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := (&User{name: "root"}).Denied(pipe); got != "" {
+		t.Errorf("got %q, want nothing", got)
+	}
+}

@@ -61,7 +61,9 @@ func NewPlan(l *config.Local, node string, before Plan) (p Plan, problems []conf
 // bound is how long a check counts as up after its last pass began. That pass and Fall failures take
 // less, so it matters only when no result comes: this process was suspended, or could not make the
 // check.
-func (p Plan) bound() time.Duration { return p.Timeout + time.Duration(p.Fall)*(p.Interval+p.Timeout) }
+func (p Plan) bound() time.Duration {
+	return p.Timeout + time.Duration(p.Fall)*(max(p.Interval, p.FastInterval)+p.Timeout)
+}
 
 func readPassword(name string) (health.Password, error) {
 	switch info, err := os.Stat(name); {
@@ -105,5 +107,5 @@ func (p Plan) health(line config.Track, down bool) health.Plan {
 		}
 		return c, err
 	}
-	return health.Plan{Check: p.checks[line.Check], Server: s, Interval: p.Interval, Timeout: p.Timeout, Rise: p.Rise, Fall: p.Fall, Down: down}
+	return health.Plan{Check: p.checks[line.Check], Server: s, Interval: p.Interval, FastInterval: p.FastInterval, Timeout: p.Timeout, Rise: p.Rise, Fall: p.Fall, Down: down}
 }

@@ -190,3 +190,10 @@ func TestPasswordOutlivesItsFile(t *testing.T) {
 		t.Errorf("at a start: got %v, want an error", problems)
 	}
 }
+
+func TestPassOutlastsSlowRepeats(t *testing.T) {
+	p := planOf(t, config.Tracking{FastInterval: time.Minute, Fall: 3})
+	if fast := p.health(config.Track{}, false).FastInterval; fast != time.Minute || p.bound() < 2*fast {
+		t.Errorf("repeats every %v and expires after %v, want a minute, and time for two repeats", fast, p.bound())
+	}
+}

@@ -79,10 +79,15 @@ func (h *Monitor) mayRun(cfg *serviceConfig) bool {
 	return cfg.check == nil || cfg.check.Program() == "" || slices.Contains(h.programs, cfg.check.Program())
 }
 
+// healthPort returns the health_port for v, or 0. It must agree with the port that login allows.
+func (cfg *serviceConfig) healthPort(v *Server) uint16 {
+	return cfg.Health.PortFor(cfg.Configuration(v.index))
+}
+
 // plan returns the plan for checking v with its service's health settings.
 func (h *Monitor) plan(s *Service, cfg *serviceConfig, v *Server, check *health.Check) health.Plan {
 	address := v.String()
-	if port := cmp.Or(uint16(cfg.Health.Port), v.addr.Port(), cfg.Listen.Addr.Port()); v.path == "" {
+	if port := cmp.Or(cfg.healthPort(v), v.addr.Port(), cfg.Listen.Addr.Port()); v.path == "" {
 		address = netip.AddrPortFrom(v.addr.Addr(), port).String()
 	}
 	host, port, err := net.SplitHostPort(address)
@@ -92,7 +97,7 @@ func (h *Monitor) plan(s *Service, cfg *serviceConfig, v *Server, check *health.
 	plan := health.Plan{
 		Check: check, Down: v.down.Load() != nil,
 		Interval: time.Duration(cfg.Health.Interval) * time.Millisecond, Timeout: time.Duration(cfg.Health.Timeout) * time.Millisecond,
-		Rise: cfg.Health.Rise, Fall: cfg.Health.Fall,
+		Rise: cfg.Health.Rise, Fall: cfg.Health.Fall, FastInterval: time.Duration(cfg.Health.FastInterval) * time.Millisecond,
 		Server: &health.Server{
 			Address: address, Host: cfg.Health.Host, UDP: cfg.Protocol == state.UDP, Args: []string{s.name, strconv.Itoa(v.Number()), host, port},
 			Dial: func(ctx context.Context, network string) (net.Conn, error) {

@@ -141,6 +141,9 @@ func isCompanion(fsys files.Source, file string) bool {
 	if _, err := fsys.Stat(dir + certbotChain); name == certbotLeaf && err == nil {
 		return true
 	}
+	if name == "ca.crt" || strings.HasSuffix(name, ".issuer.crt") { // of Kubernetes and lego; a self-signed site is its own issuer
+		return true
+	}
 	c, err := x509.ParseCertificate(block.Bytes)
 	return err == nil && c.IsCA && len(c.DNSNames) == 0 // openssl also marks a self-signed site as a CA
 }

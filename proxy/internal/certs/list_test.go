@@ -144,6 +144,7 @@ func TestFilesAsToolsStoreThem(t *testing.T) {
 		certtest.WriteFile(t, live, name, text)
 	}
 	certtest.WriteFile(t, s.dir, "a.issuer.crt", s.root.PEM())
+	certtest.WriteFile(t, s.dir, "ca.crt", site.PEM())
 	faults := func() []Fault { return Inspect(&state.Service{Settings: state.Settings{TLS: s.Store.set}}) }
 	for _, second := range []string{filepath.Join(live, "fullchain.pem"), live} {
 		s.text(state.OptTLSCertificate, s.dir+state.PathSeparator+second)

@@ -2,6 +2,7 @@ package http1
 
 import (
 	"bytes"
+	"crypto/x509"
 	"time"
 	"unique"
 )
@@ -21,9 +22,10 @@ type Edits struct {
 	Strip         int           // bytes to remove from the beginning of the path
 	Timeout       time.Duration // for the response's head, which the caller enforces; 0: none
 
-	Subject    string // of the client's certificate, as in RFC 4514
-	Port       uint16 // to which the client has connected; 0: none
-	SetsCookie bool   // the caller may pass a cookie to EditResponses
+	Certificate *x509.Certificate // the client's, verified; nil: none
+	Subject     string            // of that certificate, as in RFC 4514
+	Port        uint16            // to which the client has connected; 0: none
+	SetsCookie  bool              // the caller may pass a cookie to EditResponses
 
 	response bool                  // the response's head is held until it is complete, and edited
 	host     unique.Handle[string] // outlives the head without an allocation for each request
@@ -34,7 +36,7 @@ func (e *Edits) chain(response bool) ruleChain {
 }
 
 func (h *Rewriter) variables(e *Edits) variables {
-	v := variables{client: h.Client, secure: h.Secure, port: e.Port, subject: e.Subject}
+	v := variables{client: h.Client, secure: h.Secure, port: e.Port, subject: e.Subject, certificate: e.Certificate}
 	if e.host != (unique.Handle[string]{}) {
 		v.host = e.host.Value()
 	}

@@ -1,6 +1,8 @@
 package http1
 
 import (
+	"crypto/x509"
+	"encoding/base64"
 	"net/netip"
 	"strconv"
 
@@ -116,7 +118,7 @@ func (l *ruleList) drops(name string) bool {
 	return false
 }
 
-// appendField appends the rule's field, unless its value is empty.
+// appendField appends the rule's field, unless its value is empty or lacks the certificate.
 func (r *rule) appendField(out []byte, v *variables) []byte {
 	if len(r.value) == 0 {
 		return out
@@ -125,6 +127,9 @@ func (r *rule) appendField(out []byte, v *variables) []byte {
 	out = append(append(out, r.name...), ": "...)
 	valueAt := len(out)
 	for _, part := range r.value {
+		if part.Variable == state.VarCert && v.certificate == nil {
+			return out[:begin]
+		}
 		out = v.appendTo(append(out, part.Text...), part.Variable)
 	}
 	if len(trimBlanks(out[valueAt:])) == 0 {
@@ -136,11 +141,12 @@ func (r *rule) appendField(out []byte, v *variables) []byte {
 // variables has what the values of rules can contain. Nothing in it can end a field, a quoted
 // string or, but for the commas of a subject, an item of a list.
 type variables struct {
-	client  netip.Addr
-	secure  bool
-	port    uint16
-	host    string
-	subject string
+	client      netip.Addr
+	secure      bool
+	port        uint16
+	host        string
+	subject     string
+	certificate *x509.Certificate
 }
 
 func (v *variables) appendTo(out []byte, which state.Variable) []byte {
@@ -157,6 +163,8 @@ func (v *variables) appendTo(out []byte, which state.Variable) []byte {
 		return strconv.AppendUint(out, uint64(v.port), 10)
 	case which == state.VarCertSubject:
 		return appendSubject(out, v.subject)
+	case which == state.VarCert:
+		return base64.StdEncoding.AppendEncode(out, v.certificate.Raw)
 	}
 	return out
 }

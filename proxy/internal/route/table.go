@@ -1,5 +1,6 @@
-// Package route finds the service for the name and the path that a client asks for. A look-up does
-// not grow with the number of names, and allocates only for a path that has several readings.
+// Package route finds the service for the name and the path that a client asks for. Apart from
+// partial names, a look-up does not grow with the number of names, and allocates only for a path
+// that has several readings.
 package route
 
 import (
@@ -7,6 +8,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -17,6 +19,7 @@ import (
 type Table struct {
 	exact    map[string]paths
 	wildcard map[string]paths // by what follows the *: ".example.com", or nothing
+	partial  []paths          // see state.IsPartialName; in order of precedence
 	hasPaths bool
 }
 
@@ -26,6 +29,7 @@ type paths []pathRoute
 type pathRoute struct {
 	state.Path
 	Match
+	name string
 }
 
 // Match is where a request goes. The zero value means that no route matches.
@@ -48,29 +52,33 @@ func (m Match) String() string {
 // New makes routes ready for use.
 func New(routes state.Routes) *Table {
 	t := &Table{exact: map[string]paths{}, wildcard: map[string]paths{}}
+	partial := map[string]paths{}
 	for pattern, to := range routes {
 		name, path := state.SplitPattern(pattern)
 		t.hasPaths = t.hasPaths || path != ""
+		r := pathRoute{state.ParsePath(path), Match{Service: to.To}, name}
 		names := t.exact
-		if rest, ok := strings.CutPrefix(name, "*"); ok {
+		if state.IsPartialName(name) {
+			names = partial
+		} else if rest, ok := strings.CutPrefix(name, "*"); ok {
 			name, names = rest, t.wildcard
 		}
-		r := pathRoute{state.ParsePath(path), Match{Service: to.To}}
 		if to.Strip {
 			r.Strip = len(r.Stripped())
 		}
 		names[name] = append(names[name], r)
 	}
-	for _, names := range []map[string]paths{t.exact, t.wildcard} {
+	for _, names := range []map[string]paths{t.exact, t.wildcard, partial} {
 		for _, all := range names {
 			slices.SortFunc(all, func(a, b pathRoute) int { return a.Compare(b.Path) })
 		}
 	}
+	t.partial = slices.SortedFunc(maps.Values(partial), func(a, b paths) int { return state.CompareNames(a[0].name, b[0].name) })
 	return t
 }
 
 // Find returns the match for a host name and a path without its query.
-// The name itself counts first, then the longest wildcard, then "*"; for each see state.Path.Compare.
+// For the order of names see state.CompareNames, and for the paths of each state.Path.Compare.
 //
 // It returns an error beside the match if the path is ambiguous: a reading of what the server would
 // get has another match, or leaves the prefix that the match strips.
@@ -106,15 +114,33 @@ func (t *Table) find(host, urlPath []byte) Match {
 	if m := t.exact[string(host)].find(urlPath); m.Service != "" {
 		return m
 	}
+	m, domain := t.findDomain(host, urlPath)
+	if len(t.partial) == 0 {
+		return m
+	}
+	text := string(host)
+	for _, all := range t.partial {
+		if name := all[0].name; state.NameMatches(name, text) && state.CompareNames(name, domain) < 0 {
+			if better := all.find(urlPath); better.Service != "" {
+				return better
+			}
+		}
+	}
+	return m
+}
+
+// findDomain returns the best match among "*" and names like "*.example.com", and its name.
+func (t *Table) findDomain(host, urlPath []byte) (_ Match, name string) {
 	for i := 1; i < len(host); i++ {
 		if host[i] != '.' {
 			continue
 		}
-		if m := t.wildcard[string(host[i:])].find(urlPath); m.Service != "" {
-			return m
+		all := t.wildcard[string(host[i:])]
+		if m := all.find(urlPath); m.Service != "" {
+			return m, all[0].name
 		}
 	}
-	return t.wildcard[""].find(urlPath)
+	return t.wildcard[""].find(urlPath), "*"
 }
 
 func (all paths) find(urlPath []byte) Match {

@@ -33,6 +33,27 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
+func TestPartialNames(t *testing.T) {
+	routes := state.Routes{}
+	for pattern := range strings.FieldsSeq("* shop *shop* shop* *shop static* *.test *.long.test img*.test/a ab*ba x*y*y") {
+		routes[pattern] = state.Route{To: pattern}
+	}
+	table := New(routes)
+	for url, want := range map[string]string{
+		"shop": "shop", "SHOPS.": "shop*", "a.shop": "*shop", "a.shop.b": "*shop*", "shop.shop": "*shop", "sho.p": "*", "": "*",
+		"shop.test": "*.test", "static": "static*", "static.test": "static*", "static.long.test": "*.long.test",
+		"img1.test/a": "img*.test/a", "img1.test/b": "*.test", "aba": "*", "abba": "ab*ba", "xy": "*", "xyy": "x*y*y",
+	} {
+		host, path := state.SplitPattern(url)
+		if got, ambiguous := table.Find([]byte(host), []byte(path)); got.Service != want || ambiguous != nil {
+			t.Errorf("%s takes %v, ambiguous %v; want %q", url, got, ambiguous, want)
+		}
+	}
+	if got, ambiguous := table.Find([]byte("img.test"), []byte("/b/../a")); ambiguous == nil {
+		t.Errorf("/b/../a takes %v, want it to be ambiguous", got)
+	}
+}
+
 func TestExactPathsAndWildcards(t *testing.T) {
 	routes := state.Routes{}
 	for pattern := range strings.FieldsSeq("* *=/ *=/api */api */api* */api/*.php */*.php */*.inc.php */dir/* */ab*ba *=/up/ a.test") {
@@ -121,6 +142,7 @@ func FuzzPatternsMatch(f *testing.F) {
 	f.Add("*.Example.com./a/.b/")
 	f.Add("a.test/%2e%2")
 	f.Add("*=/a/")
+	f.Add("a*.b*/c")
 	f.Add("a.test/.*.php")
 	f.Fuzz(func(t *testing.T, text string) {
 		host, path := state.SplitPattern(strings.ReplaceAll(text, "*", "x"))

@@ -1,0 +1,53 @@
+package state
+
+import (
+	"cmp"
+	"strings"
+)
+
+// MaxPartialRoutes bounds the routes of one service that have a partial name. These are compared
+// with a request one by one.
+const MaxPartialRoutes = 256
+
+// IsPartialName reports whether the name of a pattern has a wildcard other than those of "*" and
+// "*.example.com". Such a name needs level 6.
+func IsPartialName(name string) bool {
+	return name != "*" && strings.Contains(strings.TrimPrefix(name, "*."), "*")
+}
+
+func hasPartialName(pattern string) bool {
+	name, _ := SplitPattern(pattern)
+	return IsPartialName(name)
+}
+
+func (r Routes) countPartial() (n int) {
+	for pattern := range r {
+		if hasPartialName(pattern) {
+			n++
+		}
+	}
+	return n
+}
+
+// NameMatches reports whether the name of a pattern matches a host name in lower case. The name has
+// up to two wildcards, each for any bytes, or none.
+func NameMatches(name, host string) bool {
+	prefix, rest, wild := strings.Cut(name, "*")
+	if !wild {
+		return name == host
+	}
+	middle, suffix, two := strings.Cut(rest, "*")
+	if !two {
+		middle, suffix = "", rest
+	}
+	host, begins := strings.CutPrefix(host, prefix)
+	host, ends := strings.CutSuffix(host, suffix)
+	return begins && ends && strings.Contains(host, middle)
+}
+
+// CompareNames is negative if name a takes a host that both match: the name with more text besides
+// its wildcards does, then that with fewer wildcards, then the first in byte order.
+func CompareNames(a, b string) int {
+	wildA, wildB := strings.Count(a, "*"), strings.Count(b, "*")
+	return cmp.Or(cmp.Compare(len(b)-wildB, len(a)-wildA), cmp.Compare(wildA, wildB), cmp.Compare(a, b))
+}
