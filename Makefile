@@ -107,11 +107,11 @@ bench: build peers ## beside haproxy, nginx and keepalived, in half an hour (roo
 
 FAULTS ?= 1000
 SEED ?= 0
-chaos: ## FAULTS random faults drawn from SEED (0: any), in network namespaces (root); rewrites its part of test/chaos/README.md
-	go run ./test/chaos -faults $(FAULTS) -seed $(SEED) -markdown test/chaos/README.md
+chaos: ## FAULTS random faults drawn from SEED (0: any), in network namespaces (root)
+	go run ./test/chaos -faults $(FAULTS) -seed $(SEED)
 
-chaos-topologies: ## connections through 500 faults in 25 networks drawn from SEED (root); rewrites its part of test/chaos/README.md
-	go run ./test/chaos -faults 500 -topologies 25 -seed $(SEED) -markdown test/chaos/README.md
+chaos-topologies: ## connections through 500 faults in 25 networks drawn from SEED (root)
+	go run ./test/chaos -faults 500 -topologies 25 -seed $(SEED)
 
 FOR ?= 10m
 simulate: ## whole clusters in virtual time: seeds from SEED on (0: any), for as long as FOR says

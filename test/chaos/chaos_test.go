@@ -78,7 +78,9 @@ func TestFaultsInADrain(t *testing.T) {
 	}
 }
 
-// The first three seeds find defects in 1.2.0, which README.md lists. The last has IPv6 and a power cut.
+// Seed 12 has a UDP stream through the nodes' firewalls, and a client behind a tunnel. 23 has a server
+// and a container on a draining node. In 36 the address moves to the node of a promoted connection's
+// server. 40 has IPv6 and a power cut.
 func TestFewTopologies(t *testing.T) {
 	rig.Long(t, rig.MakesLoad)
 	rig.NeedRoot(t)

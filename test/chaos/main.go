@@ -41,7 +41,7 @@ func main() {
 	flag.BoolVar(&o.pairs, "pairs", false, "only clusters of two nodes")
 	flag.IntVar(&o.topologies, "topologies", 0, "judge connections instead, with the faults spread over so many networks, drawn from -seed and the next seeds")
 	flag.IntVar(&o.parallel, "parallel", 2*runtime.NumCPU(), "with -topologies: how many of them run at once")
-	flag.StringVar(&o.markdown, "markdown", "", "write the report into this file")
+	flag.StringVar(&o.markdown, "markdown", "", "also write the report into this file, between its markers")
 	flag.StringVar(&o.logs, "logs", "", "where to keep the nodes' logs after a violation; empty: a new directory in that for temporary files")
 	flag.DurationVar(&o.limit, "hold", holdTime, "how long nobody may hold the address where somebody can")
 	flag.Parse()

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// The generated parts of test/chaos/README.md.
+// The lines between which -markdown puts a report.
 const (
 	markBegin      = "<!-- chaos: begin (written by: make chaos) -->\n"
 	markTopologies = "<!-- chaos: begin (written by: make chaos-topologies) -->\n"
