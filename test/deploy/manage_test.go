@@ -144,7 +144,7 @@ func (s *site) changes(a *machine) {
 	t.Helper()
 	text, err := os.ReadFile(a.at("etc/pen.conf"))
 	must(t, err)
-	changed := strings.Replace(string(text), "10.0.1.3 port 80", "10.0.1.3 port 80 max 77", 1)
+	changed := strings.Replace(string(text), "10.0.1.3:80", "10.0.1.3:80 max 77", 1)
 	must(t, os.WriteFile(a.at("etc/pen.conf"), []byte(changed), 0o644))
 	a.types("pen --check -F /etc/pen/pen.conf")
 	a.types("penctl reload")
