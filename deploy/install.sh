@@ -23,9 +23,10 @@ for program in pen penctl penlog penlogd mergelogs; do put 755 "$BIN/$program" "
 for page in docs/man/*.[15]; do put 644 "$page" "share/man/man${page##*.}/${page##*/}"; done
 for file in LICENSE docs/*.png; do put 644 "$file" "share/doc/pen/$file"; done
 # The pages keep their places, so that they can link to each other. The manual pages are where man
-# looks for them, so a link to their sources becomes plain text.
-for page in README.md CHANGELOG.md SECURITY.md DESIGN.md CONTRIBUTING.md docs/*.md bench/README.md test/*/README.md */DESIGN.md proxy/*/DESIGN.md; do
-	sed 's|\[\([^]]*\)\](\(docs/\)\{0,1\}man)|\1|g' "$page" >"$made/page"
+# looks for them, and the pages for developers are not installed, so links to both become plain text.
+for page in README.md CHANGELOG.md SECURITY.md $(find docs -name '*.md'); do
+	sed -E -e 's,\[([^]]*)\]\((docs/|\.\./)?man\),\1,g' \
+		-e 's,\[([^]]*)\]\((\.\./)*(bench/|test/|[a-z/]*DESIGN|CONTRIBUTING)[^)]*\),\1 (in the source),g' "$page" >"$made/page"
 	put 644 "$made/page" "share/doc/pen/$page"
 done
 for file in deploy/examples/*.conf deploy/single.conf deploy/monitoring/*; do put 644 "$file" "share/doc/pen/examples/${file##*/}"; done

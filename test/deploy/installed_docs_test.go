@@ -26,10 +26,14 @@ func TestInstalledPagesLinkToInstalledFiles(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(docs, "docs/recipes.md")); err != nil {
 		t.Error(err)
 	}
+	forOperators := regexp.MustCompile(`^/(README|CHANGELOG|SECURITY|docs/.*)\.md$`)
 	link := regexp.MustCompile(`\]\(([^)#]+)[^)]*\)`)
 	must(t, filepath.WalkDir(docs, func(page string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(page) != ".md" {
 			return err
+		}
+		if !forOperators.MatchString(strings.TrimPrefix(page, docs)) {
+			t.Errorf("%s is installed, but is for developers", strings.TrimPrefix(page, root))
 		}
 		text, err := os.ReadFile(page)
 		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
