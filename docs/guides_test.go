@@ -21,6 +21,14 @@ func TestGuidesAreShort(t *testing.T) {
 	}
 }
 
+// What somebody who upgrades must do belongs in upgrading.md.
+func TestChangelogIsShort(t *testing.T) {
+	const limit = 1500
+	if words := len(strings.Fields(read(t, "../CHANGELOG.md"))); words > limit {
+		t.Errorf("the changelog has %d words, want %d at most", words, limit)
+	}
+}
+
 func TestREADMELinksToEveryPage(t *testing.T) {
 	readme := read(t, "../README.md")
 	for _, page := range pages(t) {
