@@ -22,17 +22,38 @@ func generatedParts(t *testing.T) []generated {
 	man := func(file, name, text string) generated {
 		return generated{"man/" + file, `.\" ` + name + begin + "\n", `.\" ` + name + ": end\n", text}
 	}
-	reference := func(name, text string) generated {
-		return generated{"reference.md", "<!-- " + name + begin + " -->\n", "<!-- " + name + ": end -->\n", "\n" + text + "\n"}
+	reference := func(file, name, text string) generated {
+		return generated{"reference/" + file, "<!-- " + name + begin + " -->\n", "<!-- " + name + ": end -->\n", "\n" + text + "\n"}
 	}
 	counters, metrics := metricTables(t)
 	return []generated{
 		man("pen.1", "options", config.OptionsRoff()),
 		man("pen.conf.5", "words", config.WordsRoff()),
 		man("penctl.1", "commands", config.CommandsRoff()),
-		reference("keywords", config.ReferenceMarkdown()),
-		reference("counters", counters),
-		reference("metrics", metrics),
+		reference("README.md", "index", config.ReferenceIndex()),
+		reference("metrics.md", "counters", counters),
+		reference("metrics.md", "metrics", metrics),
+	}
+}
+
+func TestReferencePagesAreUpToDate(t *testing.T) {
+	all := config.ReferencePages()
+	for name, want := range all {
+		file := "reference/" + name
+		if *update {
+			if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := read(t, file); got != want {
+			t.Errorf("%s is out of date; run: go test ./docs -update\n%s", file, firstDifference(got, want))
+		}
+	}
+	for _, page := range pages(t) {
+		name, ok := strings.CutPrefix(page, "reference/")
+		if ok && all[name] == "" && name != "README.md" && !strings.Contains(read(t, "reference/README.md"), "("+name+")") {
+			t.Errorf("%s is neither generated nor in the index", page)
+		}
 	}
 }
 
@@ -114,7 +135,13 @@ func TestManualPageHasNoOptionThatIsNotThere(t *testing.T) {
 // names reports whether the text has the word, and not only as a part of a longer
 // one.
 func names(text, word string) bool {
-	return regexp.MustCompile(`(^|[^\w-])` + regexp.QuoteMeta(word) + `($|[^\w-])`).MatchString(text)
+	whole := regexp.MustCompile(`(^|[^\w-])` + regexp.QuoteMeta(word) + `($|[^\w-])`)
+	for line := range strings.Lines(text) {
+		if strings.Contains(line, word) && whole.MatchString(line) {
+			return true
+		}
+	}
+	return false
 }
 
 // section is one section of a manual page, with its escapes for letters taken

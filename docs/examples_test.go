@@ -19,8 +19,14 @@ func pages(t *testing.T) []string {
 	if err != nil || len(all) < 7 {
 		t.Fatalf("got %q, %v, want all pages", all, err)
 	}
+	reference, _ := filepath.Glob("reference/*.md") // the pattern is valid
+	for _, page := range reference {
+		all = append(all, filepath.ToSlash(page))
+	}
 	return append(all, "../README.md", "../SECURITY.md")
 }
+
+func inReference(page string) bool { return strings.HasPrefix(page, "reference/") }
 
 // pagesAndManuals adds the manual pages that have examples for pen or penctl.
 func pagesAndManuals(t *testing.T) []string {
@@ -31,6 +37,9 @@ func pagesAndManuals(t *testing.T) []string {
 // block is an example: what stands between two fences, or their like in a manual page.
 type block struct{ kind, text string }
 
+// entryFields matches the head of a keyword's entry, whose example internal/config checks.
+var entryFields = regexp.MustCompile(`^(Default|Scope|Example):`)
+
 func blocks(text string) (all []block) {
 	for _, m := range regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)^ *```$").FindAllStringSubmatch(text, -1) {
 		all = append(all, block{m[2], strings.ReplaceAll("\n"+m[3], "\n"+m[1], "\n")[1:]})
@@ -39,6 +48,8 @@ func blocks(text string) (all []block) {
 		b := block{"pen", strings.NewReplacer(`\-`, "-", "\\e\n", "").Replace(m[1])}
 		if strings.HasPrefix(b.text, "pen") { // a command line, and no file
 			b.kind = "sh"
+		} else if entryFields.MatchString(b.text) {
+			b.kind = "text"
 		}
 		all = append(all, b)
 	}
@@ -77,7 +88,7 @@ func TestCommandsAreUnderstood(t *testing.T) {
 			}
 		}
 		for line := range strings.Lines(text) {
-			if strings.HasPrefix(line, "    ") {
+			if line = strings.TrimPrefix(line, "Example:"); strings.HasPrefix(line, "    ") {
 				lines = append(lines, strings.TrimSpace(line))
 			}
 		}
@@ -154,7 +165,7 @@ func TestWordsAndOptionsExist(t *testing.T) {
 	reported := reportedNames(t)
 	name, option := regexp.MustCompile(`^[a-z]+_[a-z_]+$`), regexp.MustCompile(`^-[A-Za-z]$`)
 	for _, page := range pages(t) {
-		reports := page == "troubleshooting.md" || page == "reference.md"
+		reports := page == "troubleshooting.md" || inReference(page)
 		for _, m := range regexp.MustCompile("`([^`\n]+)`").FindAllStringSubmatch(read(t, page), -1) {
 			word, _, _ := strings.Cut(strings.TrimPrefix(m[1], "no "), " ")
 			switch {
@@ -193,6 +204,9 @@ func reportedNames(t *testing.T) func(name string) bool {
 func TestLinksLeadSomewhere(t *testing.T) {
 	anchors := map[string]map[string]bool{} // by page
 	for _, file := range projectFiles(t, ".md") {
+		if strings.HasPrefix(file, "internal/config/notes/") {
+			continue // their links are followed from the reference
+		}
 		file = "../" + file
 		for _, m := range regexp.MustCompile(`\]\(([^)]+)\)`).FindAllStringSubmatch(read(t, file), -1) {
 			if strings.Contains(m[1], "://") {

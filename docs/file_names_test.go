@@ -20,6 +20,7 @@ var foreignFiles = []string{"raft.go", "security.go"}
 func TestNamedFilesExist(t *testing.T) {
 	sources := projectFiles(t, ".go")
 	check := func(file, text string) {
+		text = linesWith(text, ".go")
 		for _, at := range goFileName.FindAllStringIndex(text, -1) {
 			name := text[at[0]:at[1]]
 			isSuffix := at[0] > 0 && text[at[0]-1] == '_' // such as _linux.go
@@ -44,6 +45,9 @@ func TestNamedFilesExist(t *testing.T) {
 
 // endsWith reports whether the last elements of a path match pattern.
 func endsWith(file, pattern string) bool {
+	if !strings.Contains(pattern, "*") {
+		return file == pattern || strings.HasSuffix(file, "/"+pattern)
+	}
 	elements := strings.Split(file, "/")
 	elements = elements[max(0, len(elements)-1-strings.Count(pattern, "/")):]
 	ok, _ := path.Match(pattern, path.Join(elements...)) // goFileName admits no bad pattern

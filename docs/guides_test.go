@@ -12,7 +12,7 @@ func TestGuidesAreShort(t *testing.T) {
 	const limit = 28_000
 	words := 0
 	for _, page := range pages(t) {
-		if page != "reference.md" && page != "../SECURITY.md" {
+		if !inReference(page) && page != "../SECURITY.md" {
 			words += len(strings.Fields(read(t, page)))
 		}
 	}
@@ -32,7 +32,7 @@ func TestChangelogIsShort(t *testing.T) {
 func TestREADMELinksToEveryPage(t *testing.T) {
 	readme := read(t, "../README.md")
 	for _, page := range pages(t) {
-		if !strings.HasPrefix(page, "../") && !strings.Contains(readme, "(docs/"+page+")") {
+		if (!strings.Contains(page, "/") || page == "reference/README.md") && !strings.Contains(readme, "(docs/"+page+")") {
 			t.Errorf("the README has no link to %s", page)
 		}
 	}
@@ -65,14 +65,14 @@ func TestMessagesNameExistingPages(t *testing.T) {
 			texts = append(texts, read(t, "../"+file))
 		}
 	}
-	pointers := regexp.MustCompile(`\b([A-Za-z-]+\.md)\b(?:#([\w-]+))?`).FindAllStringSubmatch(strings.Join(texts, "\n"), -1)
+	pointers := regexp.MustCompile(`(?:^|[^%\w])((?:reference/)?[A-Za-z-]+\.md)\b(?:#([\w-]+))?`).FindAllStringSubmatch(linesWith(strings.Join(texts, "\n"), ".md"), -1)
 	for _, m := range pointers {
 		page, err := os.ReadFile(m[1])
 		if err != nil {
 			page, err = os.ReadFile("../" + m[1])
 		}
 		if err != nil || m[2] != "" && !chapters(string(page))[m[2]] {
-			t.Errorf("%s is named, and does not exist", m[0])
+			t.Errorf("%s is named, and does not exist", strings.TrimSpace(m[0]))
 		}
 	}
 	if len(pointers) < 8 {

@@ -37,7 +37,7 @@ func TestQuotedMessagesExist(t *testing.T) {
 				}
 			}
 			for _, part := range parts {
-				if !slices.ContainsFunc(source, messagePattern(part).MatchString) {
+				if !slices.ContainsFunc(source, hasMessage(part)) {
 					t.Errorf("%s: `%s`: the program does not say %q", page, message, part)
 				}
 			}
@@ -64,8 +64,12 @@ func quotedMessages(page string) (all []string) {
 // exampleValue is what the pages write where a format string has a verb.
 var exampleValue = regexp.MustCompile(`\b(?:pen\d and pen\d|pen\d|eth\d|\d+(?:\.\d+)*(?: s)?|web$|ADDR|FILE|A|B)\b`)
 
-// messagePattern matches the format strings that have a message. Dots stand for any text.
-func messagePattern(message string) *regexp.Regexp {
-	pattern := regexp.QuoteMeta(exampleValue.ReplaceAllString(message, "\x00"))
-	return regexp.MustCompile(strings.NewReplacer("\x00", `(?:%[.\d]*[a-z]|\d+)`, `\.\.\.`, ".*").Replace(pattern))
+// hasMessage returns a function that reports whether a format string has the message. Dots stand
+// for any text.
+func hasMessage(message string) func(format string) bool {
+	message = exampleValue.ReplaceAllString(message, "\x00")
+	fixed := strings.Split(strings.ReplaceAll(message, "...", "\x00"), "\x00")
+	longest := slices.MaxFunc(fixed, func(a, b string) int { return len(a) - len(b) })
+	pattern := regexp.MustCompile(strings.NewReplacer("\x00", `(?:%[.\d]*[a-z]|\d+)`, `\.\.\.`, ".*").Replace(regexp.QuoteMeta(message)))
+	return func(format string) bool { return strings.Contains(format, longest) && pattern.MatchString(format) }
 }

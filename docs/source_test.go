@@ -63,3 +63,15 @@ func format(n ast.Node) string {
 	}
 	return "%v"
 }
+
+// linesWith returns the lines that contain part. Regular expressions are slow on whole files, above
+// all under the race detector.
+func linesWith(text, part string) string {
+	var b strings.Builder
+	for line := range strings.Lines(text) {
+		if strings.Contains(line, part) {
+			b.WriteString(line)
+		}
+	}
+	return b.String()
+}

@@ -139,7 +139,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "service {{ $labels.service }} refuses clients: {{ $labels.reason }}"
-          description: "penctl events names the last of them; docs/reference.md#refusals explains each reason."
+          description: "penctl events names the last of them; docs/reference/diagnosis.md#refusals explains each reason."
       # The 503s of maintenance are subtracted. The first threshold keeps single errors of an idle
       # service quiet.
       - alert: PenRequestsFail

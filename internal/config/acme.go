@@ -14,9 +14,8 @@ import (
 var acmeKeywords = []Keyword{
 	{
 		Name: "acme", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-		Args:    []Arg{{Name: "NAME ...", Type: TypeWords, list: true}},
-		Help:    "use TLS to clients, and order and renew certificates for these names",
-		details: []string{"it needs acme_account, and the CA must reach each name on port 80 or 443", "`certificates` shows their state", continuationHelp},
+		Args: []Arg{{Name: "NAME ...", Type: TypeWords, list: true}},
+		Help: "use TLS to clients, and order and renew certificates for these names",
 		check: func(s *Statement) *Error {
 			for i, a := range s.Args {
 				if _, err := state.ParseACMEName(a.Text); err != nil {
@@ -28,23 +27,23 @@ var acmeKeywords = []Keyword{
 		ops:   acmeOps,
 		reply: queryReply(func(s *state.Settings) string { return s.TLS.ACME }),
 	},
-	acmeSetting(state.OptACMEAccount, "EMAIL", "contact address for the CA of acme; accepts its terms of service",
+	acmeSetting(state.OptACMEAccount, "EMAIL", "your contact address for the ACME CA; setting it accepts the CA's terms of service",
 		"a mail address, such as admin@example.com", func(text string) bool {
 			a, err := mail.ParseAddress(text)
 			return err == nil && a.Address == text
 		}),
-	acmeSetting(state.OptACMEServer, "URL", "directory of the CA of acme; the default is Let's Encrypt",
+	acmeSetting(state.OptACMEServer, "URL", "directory URL of the ACME CA",
 		"a URL that begins with https://, without a password", func(text string) bool {
 			u, err := url.Parse(text)
 			return err == nil && u.Scheme == "https" && u.Hostname() != "" && u.User == nil
 		}),
-	fileKeyword(state.OptACMECAFile, "FILE", "CA certificates for verifying acme_server; the default is the system's"),
+	fileKeyword(state.OptACMECAFile, "FILE", "CA certificates for verifying acme_server"),
 }
 
 var certificatesKeyword = Keyword{
 	Name: "certificates", Kind: KindRead, Contexts: InControl, NotOriginal: true,
 	Args: []Arg{{Name: "renew", Type: TypeEnum, Among: []string{"renew"}, Optional: true}, {Name: "NAME", Type: TypeText, Optional: true}},
-	Help: "list the certificates and their state; renew: order one of acme now",
+	Help: "list the certificates and their state; renew: order an ACME certificate now",
 }
 
 func acmeOps(s *Statement, _ *environment) ([]state.Op, error) {

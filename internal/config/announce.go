@@ -47,13 +47,7 @@ const localTable = 255
 var announceKeyword = asClusterKeyword(Keyword{
 	Name: "announce",
 	Args: []Arg{{Name: "arp|route TABLE|exec FILE", Type: TypeWords}},
-	Help: "how the network learns which node has the addresses [arp]",
-	details: []string{
-		"arp: gratuitous ARP and neighbour advertisements; the nodes share a subnet",
-		"route: a host route in the kernel's routing table of that number, for BIRD or FRR to export",
-		"exec: a program tells the cloud provider; only this node's own file or command line can name it",
-		"with route and exec, two peers need a witness or quorum_loss hold; see networks.md",
-	},
+	Help: "how the network learns which node has the addresses",
 	set: func(s *Statement, l *Local) {
 		if len(s.Args) > 0 {
 			l.Announce, _ = parseAnnounce(s)
@@ -110,10 +104,6 @@ var anycastKeyword = asClusterKeyword(Keyword{
 	Name: "anycast", Repeatable: true,
 	Args: []Arg{text("ADDR")},
 	Help: "address that every ready node serves and announces; each line adds one",
-	details: []string{
-		"it needs announce route, and a router that spreads the traffic by ECMP; see networks.md",
-		"a listener that names only a port listens on these addresses only",
-	},
 	set: func(s *Statement, l *Local) {
 		setIfGiven(s, func(v Value) {
 			if a, err := parseAnycast(v.Text); err == nil {

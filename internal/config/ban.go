@@ -16,15 +16,8 @@ var (
 
 	banKeyword = Keyword{
 		Name: "ban", Kind: KindReplicated, Contexts: InControl, NotOriginal: true,
-		Args: []Arg{banAddress, {Name: "MINUTES", Type: TypeInt, Min: 1, Max: maxBanMinutes, Optional: true}},
-		Help: "refuse a client in all services and close its connections, for MINUTES or until unban",
-		details: []string{
-			"the time may have a unit, as in 30m, 12h or 7d",
-			"with proxy_in it applies to the address in the PROXY header; the management ports are not affected",
-			"a second ban of the same address replaces the first; at most 10000 are in force",
-			"bans outlast reload and revert, and with data_dir a restart; write does not save them",
-			"a backup has them, and a restore adds those that have not ended",
-		},
+		Args:  []Arg{banAddress, {Name: "MINUTES", Type: TypeInt, Min: 1, Max: maxBanMinutes, Optional: true}},
+		Help:  "refuse a client in all services and close its connections, for MINUTES or until unban",
 		check: checkBan, ops: banOps,
 	}
 	unbanKeyword = Keyword{

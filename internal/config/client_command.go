@@ -11,9 +11,8 @@ import (
 // clientKeyword is the control command `client`, which shows one client.
 var clientKeyword = Keyword{
 	Name: "client", Kind: KindRead, PerService: true, Contexts: InControl, NotOriginal: true,
-	Args:    []Arg{{Name: "ADDRESS", Type: TypeText}, {Name: "SERVICE", Type: TypeService, Optional: true}},
-	Help:    "show a client's server, since when and why it has it, and the client's connections",
-	details: []string{"without a service, it covers all services"},
+	Args: []Arg{{Name: "ADDRESS", Type: TypeText}, {Name: "SERVICE", Type: TypeService, Optional: true}},
+	Help: "show a client's server, since when and why it has it, and the client's connections",
 	check: func(s *Statement) *Error {
 		if _, ok := ClientAddress(s.Args[0].Text); !ok {
 			return &Error{Pos: s.at(0), What: fmt.Sprintf("client %q", s.Args[0].Text), Want: "the address of a client"}

@@ -5,12 +5,10 @@ import "pen/state"
 // clientLimitKeywords limit the connections and the connection rate of each client.
 var clientLimitKeywords = []Keyword{
 	withNone(0, notOriginal(number(state.OptClientConnMax, count(1, maxConns), "maximum number of connections or UDP flows per client"))),
-	withDetails(parsedKeyword(state.OptClientRate, true, "maximum rate of new connections per client",
+	parsedKeyword(state.OptClientRate, true, "maximum rate of new connections per client",
 		func(text string) error { _, err := state.ParseRate(text); return err }, Arg{Name: "N/SECONDS"}),
-		"a client may open N in a burst, and then one every SECONDS/N"),
-	withDetails(parsedKeyword(state.OptClientPrefix, false, "prefix lengths that identify a client for its limits",
+	parsedKeyword(state.OptClientPrefix, false, "prefix lengths that identify a client for its limits",
 		func(text string) error { _, err := state.ParsePrefixLengths(text); return err }, Arg{Name: "IPV4"}, Arg{Name: "IPV6"}),
-		"with 24 56, an IPv4 /24 or an IPv6 /56 is one client; the default is 32 64"),
 	withNoList(state.OptClientExempt, state.OptClientExemptList, notOriginal(listKeyword(state.OptClientExempt, state.OptClientExemptList, "access list of clients that are exempt from client_conn_max and client_rate"))),
 }
 

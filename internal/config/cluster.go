@@ -24,11 +24,10 @@ var clusterKeywords = []Keyword{
 		set:  func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Cluster = v.Text }) },
 	}),
 	asClusterKeyword(Keyword{
-		Name:    "cluster_key",
-		Args:    []Arg{{Name: "FILE", Type: TypePath}},
-		Help:    "file with the cluster key, the same on all nodes; pen --genkey generates one",
-		details: []string{"a relative path starts in the directory of the configuration file"},
-		set:     func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.ClusterKey = s.path(v.Text) }) },
+		Name: "cluster_key",
+		Args: []Arg{{Name: "FILE", Type: TypePath}},
+		Help: "file with the cluster key, the same on all nodes; `pen --genkey` generates one",
+		set:  func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.ClusterKey = s.path(v.Text) }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(l.ClusterKey)
 		},
@@ -37,27 +36,15 @@ var clusterKeywords = []Keyword{
 		Name: "peers", Reloaded: true,
 		Args: []Arg{{Name: "PEER", Type: TypePeers}},
 		Help: "addresses of all nodes, including this one; the same list on every node",
-		details: []string{
-			fmt.Sprintf("at most %d, separated by spaces or commas; the default port is %d; put an IPv6 address in brackets if anything follows it", MaxPeers, DefaultClusterPort),
-			"the eligible node with the highest prio is preferred; the default is 0",
-			"a witness votes and never holds an address",
-			"this node's own address changes only at a restart",
-		},
-		set: setPeers,
+		set:  setPeers,
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(peersText(l.Peers))
 		},
 	}),
 	asClusterKeyword(Keyword{
 		Name: "vip", Repeatable: true, Reloaded: true,
-		Args: []Arg{{Name: "ADDRESS", Type: TypeVIP}},
-		Help: "virtual address, held by one node of the cluster; each line adds one",
-		details: []string{
-			"LEN is the subnet's prefix length; without dev, the interface in that subnet is used",
-			"label names an IPv4 address for ip and ifconfig, such as eth0:1; the default is none",
-			"with virtual addresses, a listener that names only a port listens on these addresses only",
-			"a change takes effect when all nodes have reloaded it; adding the first address or removing the last needs a restart",
-		},
+		Args:  []Arg{{Name: "ADDRESS", Type: TypeVIP}},
+		Help:  "virtual address, held by one node of the cluster; each line adds one",
 		set:   addVIP,
 		reply: vipReply,
 	}),
@@ -66,7 +53,7 @@ var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "self",
 		Args: []Arg{{Name: "ADDR[:PORT]", Type: TypePeer}},
-		Help: "which of the peers this node is, if its addresses do not show that",
+		Help: "which of the peers this node is, if it cannot tell by its own addresses",
 		set:  setSelf,
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			if !l.Self.IsValid() {
@@ -77,10 +64,9 @@ var clusterKeywords = []Keyword{
 	}),
 	asClusterKeyword(Keyword{
 		Name: "timing", Reloaded: true,
-		Args:    []Arg{{Name: "PACE", Type: TypeEnum, Among: timingNames()}},
-		Help:    "heartbeat timeout after which a node counts as dead: 100, 200, 500 or 1000 ms [lan]",
-		details: []string{"the same on all nodes"},
-		set:     func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Heartbeat = timingOf(v.Text) }) },
+		Args: []Arg{{Name: "PACE", Type: TypeEnum, Among: timingNames()}},
+		Help: "heartbeat timeout after which a node counts as dead: 100, 200, 500 or 1000 ms",
+		set:  func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Heartbeat = timingOf(v.Text) }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(timingName(l.Timing()))
 		},
@@ -88,7 +74,7 @@ var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "preempt", Reloaded: true,
 		Args: []Arg{{Name: "never|SECONDS", Type: TypePreempt}},
-		Help: "how long a node with a higher prio must be ready before it takes over [never]",
+		Help: "how long a node with a higher prio must be ready before it takes over",
 		set: func(s *Statement, l *Local) {
 			setIfGiven(s, func(v Value) { l.Preempt = time.Duration(v.Int) * time.Second })
 		},
@@ -102,12 +88,8 @@ var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "quorum_loss",
 		Args: []Arg{{Name: "RULE", Type: TypeEnum, Among: []string{"hold", "fallback"}}},
-		Help: "what a node does without a majority of the peers [fallback for two peers, else hold]",
-		details: []string{
-			"with hold it gives up the addresses, and no node has them until there is a majority again",
-			"with fallback (two peers only) it decides by what it sees of its peer and the network; see cluster.md",
-		},
-		set: func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.QuorumLoss = v.Text }) },
+		Help: "what a node does without a majority of the peers",
+		set:  func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.QuorumLoss = v.Text }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			if l.Fallback() {
 				return line("fallback")
@@ -118,24 +100,18 @@ var clusterKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "gateway",
 		Args: []Arg{{Name: "auto|none|ADDRESS ...", Type: TypeWords}},
-		Help: "machine that one node of a pair must reach to hold the addresses alone [auto]",
-		details: []string{
-			"auto: the default router on the interface of the addresses, or any neighbour if there is no router",
-			fmt.Sprintf("with several addresses (at most %d), one of them must answer", maxGateways),
-			"none: no machine is probed, and only the link state counts",
-		},
-		set: setGateway,
+		Help: "machine that one node of a pair must reach to hold the addresses alone",
+		set:  setGateway,
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(cmp.Or(l.Gateway, "auto"))
 		},
 		check: checkGateways,
 	}),
 	asClusterKeyword(Keyword{
-		Name:    "notify",
-		Args:    []Arg{{Name: "FILE", Type: TypePath}},
-		Help:    "program to run when this node's role in the cluster changes",
-		details: []string{"it runs as FILE holder|standby|fault CLUSTER TERM, without a shell"},
-		set:     func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Notify = v.Text }) },
+		Name: "notify",
+		Args: []Arg{{Name: "FILE", Type: TypePath}},
+		Help: "program to run when this node's role in the cluster changes",
+		set:  func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Notify = v.Text }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(l.Notify)
 		},

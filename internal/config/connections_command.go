@@ -13,8 +13,7 @@ var connectionsKeyword = Keyword{
 	Args: []Arg{
 		{Name: "close", Type: TypeText, Optional: true}, {Name: "client|server", Type: TypeText, Optional: true}, {Name: "ADDRESS|N", Type: TypeText, Optional: true},
 	},
-	Help:    "list client connections, or end them with close",
-	details: []string{"[close] client ADDRESS selects those of one client, and [close] server N those to one server", "without a service, it covers all services"},
+	Help: "list client connections, or end them with close",
 	check: func(s *Statement) *Error {
 		c := s.Connections()
 		switch {

@@ -8,8 +8,6 @@ import (
 // Only a statement that takes a list continues on the next line. In others, such as a header rule, a
 // final backslash is an argument.
 
-const continuationHelp = `in a file, a line that ends with a space and \ continues on the next`
-
 // takesList reports whether the words begin a statement that may span lines.
 func takesList(words []field) bool {
 	if len(words) > 2 && words[0].text == "service" {

@@ -26,7 +26,7 @@ var queryKeywords = []Keyword{
 	notOriginal(queryKeyword("config", "show the current settings as a short configuration file")),
 	connectionsKeyword,
 	notOriginal(queryKeyword("counters", "show this node's counters: refusals by reason, failovers, limits reached")),
-	notOriginal(queryKeyword("diff", "show how the settings differ from the file, like `cluster diff`", optionalNode)),
+	notOriginal(queryKeyword("diff", "show how the settings differ from the file", optionalNode)),
 	notOriginal(queryKeyword("doctor", "find problems on the nodes and between them, and show how to fix them", Arg{Name: "json", Type: TypeEnum, Among: []string{"json"}, Optional: true})),
 	notOriginal(queryKeyword("events", "show recent events: moves, servers, settings, refusals", optionalCount("N"))),
 	queryKeyword("exit", "stop pen, if allow_exit is on"),
@@ -38,22 +38,17 @@ var queryKeywords = []Keyword{
 	machineKeyword,
 	notOriginal(queryKeyword("rebalance", "spread the remembered clients evenly over the servers, without closing connections")),
 	queryKeyword("recent", "list the clients of the last SECONDS, by default 300", optionalInt("SECONDS")),
-	withDetails(notOriginal(queryKeyword("reload", "read the configuration file again, as on SIGHUP", Arg{Name: "check", Type: TypeEnum, Among: []string{"check"}, Optional: true})),
-		"check: only show what would change, or why the file would be refused"),
+	notOriginal(queryKeyword("reload", "read the configuration file again, as on SIGHUP", Arg{Name: "check", Type: TypeEnum, Among: []string{"check"}, Optional: true})),
 	notOriginal(queryKeyword("reopen", "reopen the log files after a rotation, without reading the settings")),
-	notOriginal(queryKeyword("revert", "reset the settings to those of the file, like `cluster revert`", optionalNode, Arg{Name: "check", Type: TypeEnum, Among: []string{"check"}, Optional: true})),
+	notOriginal(queryKeyword("revert", "reset the settings to those of the file", optionalNode, Arg{Name: "check", Type: TypeEnum, Among: []string{"check"}, Optional: true})),
 	queryKeyword("servers", "list the servers, one per line"),
 	queryKeyword("socket", "show which connection a socket belongs to", optionalInt("FD")),
 	queryKeyword("status", "write the HTML status file and send it"),
 	notOriginal(queryKeyword("upgrade", "replace the running program with the installed one, without refusing clients")),
-	queryKeyword("write", "save the settings, to the configuration file if none is named", Arg{Name: "FILE", Type: TypePath, Optional: true}),
+	queryKeyword("write", "save the settings as a configuration file", Arg{Name: "FILE", Type: TypePath, Optional: true}),
 	{
 		Name: "include", Kind: KindRead, Args: []Arg{{Name: "FILE", Type: TypePath}},
 		Help: "read settings from another file",
-		details: []string{
-			"in a file, the last part of FILE may be a pattern, as in conf.d/*.conf; a relative one starts beside that file",
-			"the matches are read in the order of their names, except for hidden files; there may be none, but the directory must exist",
-		},
 		reject: func(s *Statement) *Reply {
 			if len(s.Args) == 0 {
 				return &Reply{Log: "include: expected a file"}

@@ -69,6 +69,5 @@ func (d *serviceDefaults) mention(name string) bool {
 
 var defaultsKeyword = Keyword{
 	Name: "defaults", Kind: KindRead, Contexts: InFile, NotOriginal: true,
-	Help:    "the lines up to the next `service` apply to all later services",
-	details: []string{"a service's own lines override them; listen, server, discover and route are allowed only in services"},
+	Help: "the lines up to the next `service` apply to all later services",
 }

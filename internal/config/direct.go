@@ -11,9 +11,8 @@ import (
 var directKeywords = []Keyword{
 	{
 		Name: "dsr_if", Kind: KindReplicated, Negatable: true, PerService: true,
-		Args:    []Arg{{Name: "INTERFACE", Type: TypeText}},
-		Help:    "interface on which to forward packets to servers that reply to clients directly",
-		details: []string{"for direct server return, the servers must also have the address, and be on that interface's segment", "listen takes ADDRESS:PORT, or only ADDRESS for all ports", "auto selects the interface whose subnet contains the address"},
+		Args: []Arg{{Name: "INTERFACE", Type: TypeText}},
+		Help: "interface on which to forward packets to servers that reply to clients directly",
 		check: func(s *Statement) *Error {
 			if s.No || len(s.Args) == 0 {
 				return nil

@@ -23,12 +23,6 @@ var discoverKeyword = Keyword{
 	Args:   []Arg{{Name: "NAME[:PORT]", Type: TypeText}, {Name: "KEY VALUE ...", Type: TypeWords, Optional: true}},
 	NoArgs: []Arg{discoverName},
 	Help:   "use the servers that DNS lists for a name",
-	details: []string{
-		"with a port, the name's A and AAAA records; without, its SRV records",
-		"pen reserves 100 server numbers for the name, unless slots FIRST-LAST chooses them",
-		"it also takes family ipv4 or ipv6, and max, hard, weight and prio for each server",
-		"the name is looked up every 10 seconds, or as resolve says; a failed or empty answer changes nothing",
-	},
 	check: func(s *Statement) *Error {
 		if len(s.Args) == 0 {
 			return nil

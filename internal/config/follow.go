@@ -3,9 +3,7 @@ package config
 import "pen/state"
 
 // followKeyword lets a service use the affinity table of another one.
-var followKeyword = withDetails(
-	textKeyword(state.OptFollow, Arg{Name: "SERVICE", Type: TypeService}, "send clients to the machine that they use in another service"),
-	"if that machine has no available server here, the server is chosen as without follow")
+var followKeyword = textKeyword(state.OptFollow, Arg{Name: "SERVICE", Type: TypeService}, "send clients to the machine that they use in another service")
 
 // follow checks that the followed service exists and that following it has an effect.
 func (c *checks) follow(s *state.Service) {

@@ -14,10 +14,8 @@ import (
 var healthKeywords = []Keyword{
 	{
 		Name: "health", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-		Args: []Arg{{Name: "CHECK", Type: TypeCheck}},
-		Help: "check all servers continuously; by default only failed servers are tested",
-		details: append(checkLines(), `write a space in a text as \x20`,
-			"a program runs as FILE SERVICE N ADDRESS PORT, and only if this node's file or command line names it"),
+		Args:  []Arg{{Name: "CHECK", Type: TypeCheck}},
+		Help:  "check all servers continuously; by default only failed servers are tested",
 		check: checkHealth,
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			if !s.No && len(s.Args) == 0 {
@@ -28,29 +26,18 @@ var healthKeywords = []Keyword{
 		set:   allowProgram,
 		reply: queryReply(func(s *state.Settings) string { return s.Health.Check }),
 	},
-	milliseconds(state.OptHealthInterval, "time between two checks of a server; fractions like 0.5 are allowed"),
+	milliseconds(state.OptHealthInterval, "time between two checks of a server; fractions are allowed"),
 	optionalMilliseconds(state.OptHealthFastInterval, "time between two checks while a server is about to go down or up"),
-	milliseconds(state.OptHealthTimeout, "how long a check may take; fractions like 0.5 are allowed"),
+	milliseconds(state.OptHealthTimeout, "how long a check may take; fractions are allowed"),
 	notOriginal(number(state.OptHealthRise, count(1, 1000), "successful checks in a row after which a server is up")),
 	notOriginal(number(state.OptHealthFall, count(1, 1000), "failed checks in a row after which a server is down")),
-	withNone(0, notOriginal(number(state.OptHealthPort, Arg{Name: "PORT", Type: TypeInt, Min: 1, Max: 65535}, "port that the checks connect to, if it is not the server's"))),
+	withNone(0, notOriginal(number(state.OptHealthPort, Arg{Name: "PORT", Type: TypeInt, Min: 1, Max: 65535}, "port that the checks connect to"))),
 	textKeyword(state.OptHealthHost, Arg{Name: "NAME", Type: TypeHost}, "host name for HTTP and TLS checks; the servers' certificates must be valid for it"),
 	textKeyword(state.OptHealthUser, Arg{Name: "NAME", Type: TypeText}, "user that the mysql, postgres and redis checks log in as"),
 	textKeyword(state.OptHealthDatabase, Arg{Name: "NAME", Type: TypeText}, "database that the postgres check logs in to"),
 	passwordFileKeyword(),
-	withDetails(enumWord(state.OptHealthAllDown, "what happens to clients when all servers fail their checks"),
-		"serve: the checks are ignored, unless there is an emergency server", "refuse: they are refused, unless there is an emergency server"),
-	withDetails(enumWord(state.OptOnDown, "what happens to the connections of a server that is down"),
-		"close: those that its machine no longer acknowledges are reset, if there is another server", "keep: they stay open",
-		"reset: like close, and all are reset as soon as the server fails its health checks"),
-}
-
-// checkLines returns a help line for each kind of health check.
-func checkLines() (lines []string) {
-	for _, k := range health.Kinds() {
-		lines = append(lines, strings.TrimSpace("health "+k.Name+" "+k.Args)+": "+k.About)
-	}
-	return lines
+	enumWord(state.OptHealthAllDown, "what happens to clients when all servers fail their checks"),
+	enumWord(state.OptOnDown, "what happens to the connections of a server that is down"),
 }
 
 func checkNames() (names []string) {

@@ -16,7 +16,6 @@ import (
 
 func passwordFileKeyword() Keyword {
 	k := fileKeyword(state.OptHealthPasswordFile, "FILE", "file with the password that the mysql, postgres and redis checks log in with")
-	k.details = append(k.details, "a node sends the password only to the servers that its own file names")
 	k.check = func(s *Statement) *Error {
 		if s.context == InControl && len(s.Args) > 0 {
 			return passwordFileRefused(s)

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"pen/internal/base/textfmt"
@@ -30,8 +29,11 @@ func Help(word string) string {
 			b.WriteString(usage + "\n")
 		}
 		fmt.Fprintf(&b, "  %s\n", k.Help)
-		for _, note := range slices.Concat(k.details, k.scope()) {
-			fmt.Fprintf(&b, "  %s\n", note)
+		for _, form := range k.otherForms() {
+			fmt.Fprintf(&b, "  %s\n", form)
+		}
+		if fields := k.fieldText("  ", fieldLabels[1:]); fields != "" {
+			b.WriteString("\n" + fields)
 		}
 		b.WriteString(k.textNotes())
 	}
@@ -41,7 +43,12 @@ func Help(word string) string {
 // textNotes returns the keyword's notes for a terminal.
 func (k *Keyword) textNotes() string {
 	var b strings.Builder
-	for i, line := range k.noteLines() {
+	t, n := k.note()
+	lines := plainLines(n.text)
+	if t.intro != "" && t.name != classicTopic && !k.isCommand {
+		lines = append(lines, plainLines(headingMark+t.title+" in general\n\n"+t.intro)...)
+	}
+	for i, line := range lines {
 		isItem := strings.HasPrefix(line, itemMark)
 		if i == 0 || !isItem {
 			b.WriteString("\n")
@@ -93,47 +100,21 @@ func (k *Keyword) short() string {
 	return text
 }
 
-// Notes that many keywords share.
-const (
-	notePerService  = "applies to one service"
-	noteTellsValue  = "without a value, it prints the current one"
-	noteControlOnly = "only on the control port"
-)
-
-func (k *Keyword) optionNote() string { return "also as the option --" + dashed(k.Name) }
-
-// scope returns the lines that say where and when the keyword applies.
-func (k *Keyword) scope() (notes []string) {
-	switch k.Kind {
-	case KindUnavailable:
-		if k.NotOriginal {
-			return nil // it has no way to be off
-		}
-		return []string{"only turning it off is accepted"}
-	case KindIgnored:
+// otherForms says whether the keyword is also a query or an option.
+func (k *Keyword) otherForms() (forms []string) {
+	if k.Kind == KindUnavailable || k.Kind == KindIgnored {
 		return nil
 	}
-	if k.PerService {
-		notes = append(notes, notePerService)
-	}
 	if k.reply != nil && k.Kind != KindRead && k.Contexts&InControl != 0 {
-		notes = append(notes, noteTellsValue)
+		forms = append(forms, "without a value, it prints the current one")
 	}
 	switch {
-	case k.fileOnly && k.Reloaded:
-		notes = append(notes, "at the start, and at a reload")
-	case k.fileOnly:
-		notes = append(notes, "only at the start")
-	case k.Reloaded:
-		notes = append(notes, "at the start, also as --"+dashed(k.Name)+", and at a reload")
-	case k.StartOnly:
-		notes = append(notes, "only at the start, in the file or as --"+dashed(k.Name))
 	case k.Contexts == InControl:
-		notes = append(notes, noteControlOnly)
-	case k.Contexts&InArgs != 0 && k.Name != "service":
-		notes = append(notes, k.optionNote())
+		forms = append(forms, "only on the control port")
+	case k.Contexts&InArgs != 0 && !k.fileOnly && k.Name != "service":
+		forms = append(forms, "also as the option --"+dashed(k.Name))
 	}
-	return notes
+	return forms
 }
 
 func dashed(word string) string { return strings.ReplaceAll(word, "_", "-") }

@@ -15,12 +15,8 @@ const httpsPort = 443
 var answerKeywords = []Keyword{
 	{
 		Name: "redirect", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-		Args: []Arg{{Name: "https [PORT]|to URL [STATUS]", Type: TypeWords}},
-		Help: "redirect clients without TLS to the same URL with https, or all clients to another URL",
-		details: []string{
-			"STATUS is 301, 302, 307 or 308, and 302 by default",
-			"a URL that ends with $path gets the request's path and query",
-		},
+		Args:  []Arg{{Name: "https [PORT]|to URL [STATUS]", Type: TypeWords}},
+		Help:  "redirect clients without TLS to the same URL with https, or all clients to another URL",
 		check: func(s *Statement) *Error { _, err := s.redirect(); return err },
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			ops, _ := s.redirect() // it was checked

@@ -27,11 +27,6 @@ var ruleKeywords = []Keyword{
 		},
 		NoArgs: []Arg{headerDirection, headerName},
 		Help:   "change a header of each request or response",
-		details: []string{
-			"VALUE is the rest of the line, and may contain $client, $host, $scheme, $port, $client_cert and $client_cert_subject",
-			"set and remove replace the earlier rules for that header; no header deletes them",
-			"the rules of the service that listens apply first, then those of the routed service",
-		},
 		check: func(s *Statement) *Error {
 			if len(s.Args) == 0 {
 				return nil
@@ -49,17 +44,12 @@ var ruleKeywords = []Keyword{
 			return line(strings.Join(headerLines(serviceOr(v, s.Service)), "\n"))
 		},
 	},
-	withDetails(parsedKeyword(state.OptCookie, true, "keep each browser on its server with a cookie, instead of by its address",
+	parsedKeyword(state.OptCookie, true, "keep each browser on its server with a cookie, instead of by its address",
 		state.CheckCookieName, Arg{Name: "NAME", Type: TypeText}),
-		"requests without a valid cookie go to the servers in turn, or by weight or prio; hash and follow do not apply"),
-	withDetails(parsedKeyword(state.OptCookieAttributes, true, "set SameSite, Domain, Path, Max-Age or Secure of that cookie",
+	parsedKeyword(state.OptCookieAttributes, true, "set SameSite, Domain, Path, Max-Age or Secure of the sticky cookie",
 		func(text string) error { _, err := state.ParseCookieAttributes(text); return err }, Arg{Name: "LIST", Type: TypeWords}),
-		"LIST is written as in Set-Cookie, for example SameSite=None Domain=example.com Max-Age=86400",
-		"the defaults are SameSite=Lax, Path=/ and, with TLS, Secure; SameSite=unset leaves that attribute out"),
-	withDetails(respondKeyword(),
-		"with 503 the default body is the error_page, if there is one"),
-	withDetails(optionalMilliseconds(state.OptResponseTimeout, "answer with 504 if a server takes longer to begin its response"),
-		"the time runs from the end of the request to the end of the response's head"),
+	respondKeyword(),
+	optionalMilliseconds(state.OptResponseTimeout, "answer with 504 if a server takes longer to begin its response"),
 }
 
 func respondKeyword() Keyword {

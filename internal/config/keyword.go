@@ -102,7 +102,6 @@ type Keyword struct {
 	reject   func(s *Statement) *Reply                    // lenient parsing; nil: accepted
 	reason   string                                       // unavailable: what is missing
 	noEffect func(*Statement) string                      // why the statement has no effect; empty: it has one
-	details  []string                                     // the forms and arguments, for `help`; see also noteFiles
 
 	isCommand bool // listed in penctl(1) instead of pen.conf(5)
 	fileOnly  bool // refused on the command line, so help names no option

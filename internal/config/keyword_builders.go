@@ -114,7 +114,6 @@ func fileKeyword(o state.Option, arg, help string) Keyword {
 	k := Keyword{
 		Name: o.String(), Kind: KindReplicated, Negatable: true, PerService: !o.Global(), NotOriginal: true,
 		Args: []Arg{{Name: arg, Type: TypePath}}, Help: help,
-		details: []string{"a relative path starts in the directory of the configuration file"},
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			name := ""
 			if !s.No && len(s.Args) == 0 {
@@ -279,10 +278,4 @@ func queryReply(value func(*state.Settings) string) func(*Statement, *state.View
 		}
 		return line(value(settings(s, v)))
 	}
-}
-
-// withDetails sets the extra lines that `help WORD` prints.
-func withDetails(k Keyword, more ...string) Keyword {
-	k.details = more
-	return k
 }

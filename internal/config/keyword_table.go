@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"pen/internal/base/textfmt"
 	"pen/state"
 )
 
@@ -46,8 +45,7 @@ var selectionKeywords = []Keyword{
 	stickyKeyword,
 	onOff(state.OptRoundRobin, "choose a server for each connection, and do not remember clients"),
 	onOff(state.OptWeight, "choose the server with the fewest connections in relation to its weight"),
-	withDetails(notOriginal(onOff(state.OptLeastConn, "choose the server with the fewest connections")),
-		"like weight, but a server without a weight counts as 1, and servers with equal load take turns"),
+	notOriginal(onOff(state.OptLeastConn, "choose the server with the fewest connections")),
 	weightedRoundRobinKeyword,
 	onOff(state.OptPrio, "choose the available server with the lowest prio"),
 	onOff(state.OptStubborn, "close the connection if the chosen server is not available"),
@@ -55,11 +53,7 @@ var selectionKeywords = []Keyword{
 		Name: "hash", Kind: KindReplicated, Negatable: true, BareAllowed: true, PerService: true,
 		Args: []Arg{{Name: "FORMULA", Type: TypeEnum, Among: hashes, Optional: true}},
 		Help: "choose the server by a hash of the client's address",
-		details: []string{
-			"compat: the original's formula",
-			"machine: ignore the servers' ports, so that a client gets the same machine in all services",
-		},
-		ops: hashOps,
+		ops:  hashOps,
 	},
 	number(state.OptBlacklist, seconds(minInt), "how long a failed server is blacklisted; 0: never"),
 	number(state.OptTimeout, seconds(minInt), "how long a server may take to accept a connection"),
@@ -93,8 +87,8 @@ var trafficKeywords = []Keyword{
 	onlyGrows(state.OptConnMax, withMaximum(number(state.OptConnMax, Arg{Name: "N", Type: TypeInt, Min: 1, Max: maxConns, Auto: true},
 		"maximum number of connections or UDP flows; auto: as many as this node allows"))),
 	withoutReply(number(state.OptPendingMax, count(1, maxInt), "maximum number of connects to servers in progress")),
-	notOriginal(number(state.OptAcceptMax, count(1, maxInt), "maximum number of clients accepted in one batch (option -m)")),
-	notOriginal(number(state.OptBacklog, count(50, maxInt), "length of the kernel's listen backlog (option -q)")),
+	notOriginal(number(state.OptAcceptMax, count(1, maxInt), "maximum number of clients accepted in one batch")),
+	notOriginal(number(state.OptBacklog, count(50, maxInt), "length of the kernel's listen backlog")),
 	idleKeyword(number(state.OptIdle, seconds(0), "close connections that are idle for this long; 0: never, and UDP flows after 60 s")),
 	notOriginal(onOff(state.OptUDPDNS, "end a UDP flow as soon as its DNS queries are answered")),
 	{
@@ -134,41 +128,24 @@ var serverKeywords = []Keyword{
 		Name: "server", Kind: KindReplicated, Negatable: true, PerService: true,
 		Args:   []Arg{serverNumber, {Name: "PAIRS", Type: TypePairs, Optional: true}},
 		NoArgs: []Arg{serverNumber},
-		Help:   "change or add a server: acl, address, blacklist, hard, max, port, prio or weight",
-		details: []string{
-			"N is the server's name or number; server NAME HOST:PORT adds a server, and pen assigns its number",
-			"it also takes name NAME, and state with " + textfmt.Or(state.ServerStates),
-			"backup: the server gets clients only while all regular servers are down, blacklisted or taken out, not while they are full; backup off undoes it",
-			"of the available backups, those with the lowest prio share the clients",
-			"remembered clients and cookies leave a backup when a preferred server is back, except with backup sticky; TCP connections and UDP flows stay; with dsr_if nothing stays",
-			"with health checks, a server that is added or made ready at run time gets no client before its first pass while another is available",
-			"with a primary check, no server gets a client before its role is known, even at a start; clients wait up to queue_timeout",
-			"the control port also takes disable (no new clients until enable) and close (end its connections); N alone shows the server",
-		},
+		Help:   "add, change or remove a server",
 		ops:    serverOps,
 		reject: serverRefuse,
 	},
 	discoverKeyword,
 	withNone(0, notOriginal(number(state.OptResolve, seconds(1), "look up server names again at this interval"))),
 	withNone(0, notOriginal(number(state.OptDiscoverKeep, seconds(1), "keep a discovered server for this long after DNS has stopped listing it"))),
-	specKeyword("emergency", state.Emergency, "server of last resort (option -e)"),
-	specKeyword("abuse", state.Abuse, "server for clients that client_acl denies (option -B)"),
+	specKeyword("emergency", state.Emergency, "server of last resort"),
+	specKeyword("abuse", state.Abuse, "server for clients that client_acl denies"),
 }
 
 // listKeywords are about access lists and other things that belong to no service.
 var listKeywords = []Keyword{
 	{
 		Name: "acl", Kind: KindReplicated, Negatable: true,
-		Args:   []Arg{listArg, {Name: "ENTRY", Type: TypeEntry}},
-		NoArgs: []Arg{listArg},
-		Help:   "add an entry to an access list, or show it; no acl: empty the list",
-		details: []string{
-			"LIST is a number from 0 to 9 or a name that begins with a letter",
-			"the first matching entry decides; if none matches, the result is the opposite of the last entry",
-			"on the control port, LIST hits adds the number of clients that matched each entry",
-			"on the control port, LIST remove [permit|deny] ADDRESS removes an entry",
-			"the only entry is replaced by one for 255.255.255.255, so that other clients are treated as before",
-		},
+		Args:        []Arg{listArg, {Name: "ENTRY", Type: TypeEntry}},
+		NoArgs:      []Arg{listArg},
+		Help:        "add an entry to an access list",
 		subjectArgs: 1,
 		ops:         aclOps,
 		reply:       aclReply,
@@ -176,7 +153,7 @@ var listKeywords = []Keyword{
 		warn:        aclWarning,
 		reject:      aclRefuse,
 	},
-	listKeyword(state.OptControlACL, state.OptControlList, "access list of the addresses that may use the control port"),
+	listKeyword(state.OptControlACL, state.OptControlList, "access list of the addresses that may use the control, metrics and web ports"),
 	fileKeyword(state.OptGeoIPDB, "FILE", "country database in MaxMind's format, for access list entries with country"),
 	notOriginal(number(state.OptDrainTimeout, seconds(0), "how long connections may take to finish when pen is stopped")),
 	transferDrainKeyword,

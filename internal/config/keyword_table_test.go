@@ -85,7 +85,9 @@ func TestHelp(t *testing.T) {
 	for _, word := range []string{"hash", "control", "cluster", "peers", "http", "reload"} {
 		entry := Help(word)
 		for _, k := range byName[word] {
-			entry = strings.Replace(entry, k.textNotes(), "", 1)
+			if page, _ := k.note(); page.name != classicTopic {
+				entry = strings.Replace(entry, k.textNotes(), "", 1)
+			}
 		}
 		text += entry + "\n"
 	}

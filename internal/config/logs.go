@@ -22,7 +22,7 @@ var logKeywords = []Keyword{
 	{
 		Name: "log", Kind: KindLocal, Negatable: true,
 		Args: []Arg{{Name: "FILE|HOST:PORT", Type: TypePath}},
-		Help: "log what clients send, to a file or to penlogd (option -l)",
+		Help: "log what clients send, to a file or to penlogd",
 		set:  setLog(func(l *Local) *string { return &l.Log }),
 		reply: func(s *Statement, _ *state.View, l *Local) string {
 			if s.No {

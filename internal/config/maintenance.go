@@ -6,11 +6,6 @@ var maintenanceKeyword = Keyword{
 	Name: "maintenance", Kind: KindReplicated, Negatable: true, BareAllowed: true, PerService: true, NotOriginal: true,
 	Args: []Arg{{Name: "except", Type: TypeEnum, Among: []string{"except"}, Optional: true}, {Name: "LIST", Type: TypeList, Optional: true}},
 	Help: "answer requests with status 503, except for the clients that an access list permits",
-	details: []string{
-		"it needs http, covers the service's routes, and sends error_page if there is one",
-		"ACME challenges, health checks, requests in progress and open WebSockets go on",
-		"like any setting it outlasts a reload, write saves it, and revert ends it",
-	},
 	check: func(s *Statement) *Error {
 		if len(s.Args) == 1 {
 			return &Error{Pos: s.at(0), What: "maintenance except without a value", Want: "an access list"}

@@ -7,82 +7,52 @@ import (
 	"strings"
 )
 
-// sections of pen.conf(5), by what the words are for.
-var sections = []struct {
-	title string
-	rows  []Keyword
-}{
-	{"Services and servers", serverKeywords},
-	{"Choosing a server", selectionKeywords},
-	{"Health checks", healthKeywords},
-	{"Connections", trafficKeywords},
-	{"Limits for each client", clientLimitKeywords},
-	{"Waiting for a server", queueKeywords},
-	{"The PROXY protocol", proxyKeywords},
-	{"TLS", tlsKeywords},
-	{"Certificates by ACME", acmeKeywords},
-	{"TLS to servers", serverTLSKeywords},
-	{"Direct server return", directKeywords},
-	{"HTTP requests", httpKeywords},
-	{"Header rules, cookies and fixed responses", ruleKeywords},
-	{"Responses without a server", answerKeywords},
-	{"Access lists and all services", listKeywords},
-	{"The process", processKeywords},
-	{"Logs", logKeywords},
-	{"The cluster", clusterKeywords},
-	{"Tracking a local program", trackKeywords},
-	{"Not in this version, or without effect", unsupportedKeywords},
-}
+// WordsRoff is the keywords of the file as sections of a manual page, in man's macros.
+func WordsRoff() string { return topicsRoff(false) }
 
-// WordsRoff is the words of the file as sections of a manual page, in man's macros. The page's
-// introduction says that words are options too, and tell their value.
-func WordsRoff() string {
+// CommandsRoff is the same for the commands that only ask or act.
+func CommandsRoff() string { return topicsRoff(true) }
+
+func topicsRoff(commands bool) string {
 	var b strings.Builder
-	for _, section := range sections {
-		fmt.Fprintf(&b, ".SS %s\n", section.title)
-		omitted := []string{noteTellsValue}
-		if !slices.ContainsFunc(section.rows, func(k Keyword) bool { return !k.PerService && k.Kind != KindIgnored }) {
-			b.WriteString("These keywords apply to one service.\n")
-			omitted = append(omitted, notePerService)
+	for _, t := range topics() {
+		var body strings.Builder
+		if !commands {
+			body.WriteString(roffText(t.intro))
 		}
-		for _, k := range section.rows {
-			b.WriteString(k.roffEntry(append(omitted, k.optionNote())...))
+		for _, n := range t.notes {
+			if k := n.keyword(); k.isCommand == commands {
+				body.WriteString(k.roffEntry(n))
+			}
+		}
+		if body.Len() > 0 {
+			fmt.Fprintf(&b, ".SS %s\n%s", t.title, strings.TrimPrefix(body.String(), ".PP\n"))
 		}
 	}
 	return b.String()
 }
 
-// CommandsRoff is the words that ask and act, for a manual page.
-func CommandsRoff() string {
-	var b strings.Builder
-	b.WriteString(".SS Queries and actions\nThese work only on the control port, unless an option is named.\n")
-	for _, k := range queryKeywords {
-		b.WriteString(k.roffEntry(noteControlOnly))
-	}
-	return b.String()
-}
-
-// roffEntry is what `help` says about k, without the notes that the page gives once for many words.
-func (k *Keyword) roffEntry(omitted ...string) string {
+func (k *Keyword) roffEntry(n note) string {
 	var usages []string
 	for _, usage := range k.usages() {
 		usages = append(usages, roffUsage(usage, k.Name)+"\n")
 	}
-	entry := ".TP\n" + strings.Join(usages, ".TQ\n") + sentence(k.Help, nil)
-	for _, note := range slices.Concat(k.details, k.scope()) {
-		if !slices.Contains(omitted, note) {
-			entry += sentence(note, k.literals())
-		}
+	entry := ".TP\n" + strings.Join(usages, ".TQ\n") + sentence(k.Help)
+	if fields := k.fieldText("", fieldLabels[1:]); fields != "" {
+		entry += ".IP\n.nf\n" + roff(fields) + ".fi\n"
 	}
-	return entry + k.roffNotes()
+	if n.text != "" {
+		entry += ".RS\n" + roffText(n.text) + ".RE\n"
+	}
+	return entry
 }
 
 var codeSpan = regexp.MustCompile("`([^`]+)`")
 
-// roffNotes returns the keyword's notes, indented below its entry.
-func (k *Keyword) roffNotes() string {
+// roffText converts the Markdown of the notes.
+func roffText(markdown string) string {
 	var b strings.Builder
-	for _, line := range k.noteLines() {
+	for _, line := range plainLines(markdown) {
 		request := ".PP\n"
 		if item, ok := strings.CutPrefix(line, itemMark); ok {
 			request, line = ".IP \\(bu 2\n", item
@@ -91,10 +61,7 @@ func (k *Keyword) roffNotes() string {
 		}
 		b.WriteString(request + wrapRoff(codeSpan.ReplaceAllString(roff(line), `\fB$1\fR`), " ", "") + "\n")
 	}
-	if b.Len() == 0 {
-		return ""
-	}
-	return ".RS\n" + b.String() + ".RE\n"
+	return b.String()
 }
 
 // OptionsRoff is the letters of the command line for a manual page.
@@ -107,7 +74,7 @@ func OptionsRoff() string {
 		} else {
 			fmt.Fprintf(&b, ".BI \\-%c \" %s\"\n", o.letter, roff(o.arg))
 		}
-		b.WriteString(sentence(o.help, nil))
+		b.WriteString(sentence(o.help))
 	}
 	return b.String()
 }
@@ -129,23 +96,17 @@ func sortedLetters() []option {
 	return all
 }
 
-// literals are the case-sensitive words that a note on k may begin with: those of its usage, and
-// those that notes name though the usage does not.
-func (k *Keyword) literals() []string {
-	return append(lowerWord.FindAllString(strings.Join(k.usages(), " "), -1), "auto", "backup", "listen")
-}
-
 var lowerWord = regexp.MustCompile(`[a-z][a-z0-9_]*`)
 
 // sentence makes a line of roff of s.
-func sentence(s string, literals []string) string {
-	return wrapRoff(roff(capitalized(s, literals))+".", " ", "") + "\n"
+func sentence(s string) string {
+	return wrapRoff(roff(capitalized(s))+".", " ", "") + "\n"
 }
 
-// capitalized begins s with a capital unless the first word is to be typed as it is: one of
-// literals, or one with a digit or an underscore.
-func capitalized(s string, literals []string) string {
-	if first := lowerWord.FindString(s); !slices.Contains(literals, first) && !strings.ContainsAny(first, "0123456789_") {
+// capitalized begins s with a capital unless the first word is to be typed as it is: one with a
+// digit or an underscore.
+func capitalized(s string) string {
+	if !strings.ContainsAny(lowerWord.FindString(s), "0123456789_") {
 		s = strings.ToUpper(s[:1]) + s[1:]
 	}
 	return s

@@ -9,8 +9,7 @@ import (
 func TestManualKeepsTheCaseOfWhatIsTyped(t *testing.T) {
 	roff := WordsRoff() + OptionsRoff()
 	for _, want := range []string{
-		"health http ", "compat: ", "auto: ", "listen takes ADDRESS", "no_sslv2, ", "ssl23, ", "v2 also ",
-		"Close the connection ", "These keywords apply to one service.",
+		`\fBhttp [METHOD] PATH`, `\fBhash compat\fR: `, `\fBauto\fR is `, "ssl23, ", "Close the connection ", "Scope:      service",
 	} {
 		if !strings.Contains(roff, "\n"+want) {
 			t.Errorf("no line begins with %q", want)

@@ -36,7 +36,6 @@ func (s *Statement) namesProgram() bool {
 func publicFileKeyword(o state.Option, arg, help string, before ...Arg) Keyword {
 	k := fileKeyword(o, arg, help)
 	k.Args = slices.Concat(before, k.Args)
-	k.details = append(k.details, "it takes effect only if this node's file or command line names it")
 	k.check = func(s *Statement) *Error {
 		if s.context == InControl && len(s.Args) > 0 {
 			return &Error{Pos: s.Pos, What: o.String() + " can only be set in the configuration file: edit it and reload"}

@@ -10,19 +10,19 @@ import (
 
 // processKeywords are settings of this process alone.
 var processKeywords = []Keyword{
-	switchKeyword("ascii", func(l *Local) *bool { return &l.ASCII }, "show the traffic dumps of debug 3 as text instead of hexadecimal (option -a)"),
+	switchKeyword("ascii", func(l *Local) *bool { return &l.ASCII }, "show the traffic dumps of debug 3 as text instead of hexadecimal"),
 	switchKeyword("abort_on_error", func(l *Local) *bool { return &l.AbortOnError }, "on an internal error, abort with a stack dump and a core file"),
 	{
 		Name: "debug", Kind: KindLocal,
 		Args:  []Arg{{Name: "LEVEL", Type: TypeInt, Min: minInt, Max: maxInt}},
-		Help:  "how much to log (option -d)",
+		Help:  "how much to log",
 		set:   func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Debug = v.Int }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string { return lineInt(l.Debug) },
 	},
 	{
 		Name: "web_stats", Kind: KindLocal, Negatable: true,
 		Args: []Arg{{Name: "FILE", Type: TypePath}},
-		Help: "file for status reports in HTML (option -w)",
+		Help: "file for status reports in HTML",
 		set: func(s *Statement, l *Local) {
 			if s.No {
 				l.WebStats = ""
@@ -37,61 +37,51 @@ var processKeywords = []Keyword{
 		},
 	},
 	reloaded(startText("control", "[HOST:]PORT|PATH", TypeListen, func(l *Local) *string { return &l.Control },
-		"address of the control port; a bare port is on loopback (option -C)")),
+		"address of the control port")),
 	metricsKeyword,
 	webKeyword,
 	requireAbsPath(reloaded(startText("web_certificate", "FILE", TypePath, func(l *Local) *string { return &l.WebCert },
-		"serve web over TLS, with the certificate, chain and private key in this file"))),
+		"serve the web port over TLS, with the certificate, chain and private key in this file"))),
 	tokensKeyword,
 	anonymousKeyword(),
 	startText("user", "USER", TypeText, func(l *Local) *string { return &l.User },
-		"run as this user (option -u)"),
+		"run as this user"),
 	startText("chroot", "DIR", TypePath, func(l *Local) *string { return &l.Chroot },
-		"change the root directory to this one (option -j)"),
+		"change the root directory to this one"),
 	startText("pid_file", "FILE", TypePath, func(l *Local) *string { return &l.PidFile },
-		"write the process ID to a file (option -p)"),
+		"write the process ID to a file"),
 	startText("data_dir", "DIR", TypePath, func(l *Local) *string { return &l.DataDir },
 		"keep the state on disk, so that it survives a restart"),
 	storedConfigKeyword,
 	allowLocalKeyword,
 	notifyServersKeyword,
-	atStart(switchKeyword("foreground", func(l *Local) *bool { return &l.Foreground }, "stay in the foreground (option -f)")),
-	atStart(switchKeyword("allow_exit", func(l *Local) *bool { return &l.AllowExit }, "allow the command exit on the control port (option -X)")),
+	atStart(switchKeyword("foreground", func(l *Local) *bool { return &l.Foreground }, "stay in the foreground")),
+	atStart(switchKeyword("allow_exit", func(l *Local) *bool { return &l.AllowExit }, "allow the command exit on the control port")),
 }
 
-var metricsKeyword = withDetails(
-	reloaded(startText("metrics", "[HOST:]PORT", TypePort, func(l *Local) *string { return &l.Metrics },
-		"address of the Prometheus metrics; a bare port is on loopback")),
-	"they are served over HTTP, at /metrics", "other machines get an answer only if control_acl permits them", "in a cluster, the address of any peer means each node's own address",
-)
+var metricsKeyword = reloaded(startText("metrics", "[HOST:]PORT", TypePort, func(l *Local) *string { return &l.Metrics },
+	"address of the Prometheus metrics"))
 
-var webKeyword = withDetails(
-	reloaded(startText("web", "[HOST:]PORT", TypePort, func(l *Local) *string { return &l.Web },
-		"address of the status page; a bare port is on loopback")),
-	"it also serves /api/v1, /healthz, /readyz, /holder and /metrics", "other machines get an answer only if control_acl permits them", "in a cluster, the address of any peer means each node's own address",
-)
+var webKeyword = reloaded(startText("web", "[HOST:]PORT", TypePort, func(l *Local) *string { return &l.Web },
+	"address of the status page"))
 
-var tokensKeyword = withDetails(
-	requireAbsPath(reloaded(startText("control_tokens", "FILE", TypePath, func(l *Local) *string { return &l.Tokens },
-		"file with tokens for penctl and the status page, one NAME LEVEL TOKEN per line"))),
-	"LEVEL is read, operate or all", "other users must not be able to read the file",
-)
+var tokensKeyword = requireAbsPath(reloaded(startText("control_tokens", "FILE", TypePath, func(l *Local) *string { return &l.Tokens },
+	"file with tokens for penctl and the status page, one NAME LEVEL TOKEN per line")))
 
 func anonymousKeyword() Keyword {
 	k := reloaded(startText("control_anonymous", "LEVEL", TypeEnum, func(l *Local) *string { return &l.Anonymous },
-		"level of TCP users of the control port who have no token; the default is all"))
+		"level of TCP users of the control port who have no token"))
 	k.Args[0].Among = []string{"none", "read", "operate", "all"}
 	k.Negatable = false // `no control_anonymous` would read as none, and mean all
 	k.reply = func(_ *Statement, _ *state.View, l *Local) string { return line(cmp.Or(l.Anonymous, "all")) }
-	return withDetails(k, "users who can open the Unix socket always have the level all")
+	return k
 }
 
 var notifyServersKeyword = atStart(Keyword{
 	Name: "notify_servers", Kind: KindLocal,
-	Args:    []Arg{{Name: "FILE", Type: TypePath}},
-	Help:    "program to run when a server goes down or comes back",
-	details: []string{"it runs as FILE SERVICE N up|down REASON, without a shell", "in a cluster, the node that serves the clients runs it"},
-	set:     func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.NotifyServers = v.Text }) },
+	Args: []Arg{{Name: "FILE", Type: TypePath}},
+	Help: "program to run when a server goes down or comes back",
+	set:  func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.NotifyServers = v.Text }) },
 	reply: func(s *Statement, _ *state.View, l *Local) string {
 		if s.context != InControl {
 			return ""

@@ -7,9 +7,8 @@ import "pen/state"
 var proxyKeywords = []Keyword{
 	{
 		Name: "proxy_out", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-		Args:    []Arg{{Name: "VERSION", Type: TypeEnum, Among: proxyHeaders[1:]}},
-		Help:    "send each client's address to the server in a PROXY header",
-		details: []string{"v2 also carries the TLS server name, version, cipher and client certificate name"},
+		Args: []Arg{{Name: "VERSION", Type: TypeEnum, Among: proxyHeaders[1:]}},
+		Help: "send each client's address to the server in a PROXY header",
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			if s.No {
 				return []state.Op{set(s, state.OptProxyOut, state.Int(int(state.ProxyOff)))}, nil
@@ -18,7 +17,7 @@ var proxyKeywords = []Keyword{
 		},
 		reply: queryReply(func(s *state.Settings) string { return proxyHeaders[s.ProxyOut] }),
 	},
-	withDetails(withNoList(state.OptProxyIn, state.OptProxyInList, notOriginal(listKeyword(state.OptProxyIn, state.OptProxyInList, "access list of the addresses that must send a PROXY header"))), "the address in the header is used as the client's address", "from other addresses, a header is treated as ordinary data"),
+	withNoList(state.OptProxyIn, state.OptProxyInList, notOriginal(listKeyword(state.OptProxyIn, state.OptProxyInList, "access list of the addresses that must send a PROXY header"))),
 }
 
 var proxyHeaders = state.OptProxyOut.Words()

@@ -4,9 +4,8 @@ import "pen/state"
 
 // queueKeywords are for clients that come while all servers have as many as they may.
 var queueKeywords = []Keyword{
-	withDetails(withNone(0, notOriginal(number(state.OptQueue, count(1, state.MaxQueue), "number of clients that may wait while all servers are at their max"))),
-		"they are served in order of arrival; without a queue they are refused at once"),
-	milliseconds(state.OptQueueTimeout, "how long a client waits in the queue; fractions like 0.5 are allowed"),
+	withNone(0, notOriginal(number(state.OptQueue, count(1, state.MaxQueue), "number of clients that may wait while all servers are at their max"))),
+	milliseconds(state.OptQueueTimeout, "how long a client waits in the queue; fractions are allowed"),
 }
 
 // queue warns about queue settings without effect.

@@ -3,52 +3,50 @@ package config
 import (
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 )
 
-// ReferenceMarkdown returns an index of all keywords and commands, followed by what `help` says
-// about each, as sections of a Markdown page.
-func ReferenceMarkdown() string {
-	var index, body strings.Builder
-	add := func(title string, rows []Keyword) {
-		fmt.Fprintf(&body, "\n## %s\n", title)
-		var links []string
-		for _, k := range rows {
-			links = append(links, fmt.Sprintf("[%s](#%s)", k.Name, strings.ReplaceAll(k.title(), " ", "-")))
-			body.WriteString(k.markdownEntry())
+// ReferencePages returns the reference's page for each topic as Markdown, by file name.
+func ReferencePages() map[string]string {
+	pages := map[string]string{}
+	for _, t := range topics() {
+		var b strings.Builder
+		fmt.Fprintf(&b, "<!-- Generated from internal/config/notes. -->\n\n# [Reference](README.md): %s\n%s", t.title, paragraphs(t.intro))
+		for _, n := range t.notes {
+			k := n.keyword()
+			fmt.Fprintf(&b, "\n## %s\n\n%s\n```text\n%s```\n%s", n.title, wrap(markdownSentence(k.Help), ""), k.fieldText("", fieldLabels), paragraphs(n.text))
 		}
-		fmt.Fprintf(&index, "| %s | %s |\n", title, strings.Join(links, ", "))
+		pages[t.file()] = b.String()
 	}
-	for _, section := range sections {
-		add(section.title, section.rows)
-	}
-	add("Commands", queryKeywords)
-	return "| topic | entries |\n| --- | --- |\n" + index.String() + body.String()
+	return pages
 }
 
-func (k *Keyword) markdownEntry() string {
-	summary := markdownSentence(k.Help, nil)
-	for _, note := range k.scope() {
-		if !slices.Contains([]string{noteTellsValue, noteControlOnly, k.optionNote()}, note) {
-			summary += " " + markdownSentence(note, nil)
+// paragraphs returns the text after an empty line, or nothing.
+func paragraphs(text string) string {
+	if text == "" {
+		return ""
+	}
+	return "\n" + text + "\n"
+}
+
+// ReferenceIndex returns a Markdown table with links to all topics, keywords and commands.
+func ReferenceIndex() string {
+	keywords, commands := map[string][]string{}, map[string][]string{}
+	for _, k := range table {
+		t, n := k.note()
+		target := strings.TrimSuffix(t.file()+"#"+strings.ReplaceAll(n.title, " ", "-"), "#")
+		column := keywords
+		if k.isCommand {
+			column = commands
 		}
+		column[t.name] = append(column[t.name], fmt.Sprintf("[%s](%s)", k.Name, target))
 	}
-	entry := fmt.Sprintf("\n### %s\n\n```text\n%s\n```\n\n%s", k.title(), strings.Join(k.usages(), "\n"), wrap(summary, ""))
-	notes := strings.ReplaceAll(notesByTitle()[k.title()], "\n"+headingMark, "\n#"+headingMark)
-	if lead, rest, _ := strings.Cut(notes, "\n\n"); strings.HasPrefix(lead, "\nDefault: ") && rest != "" {
-		entry, notes = entry+lead+"\n", "\n"+rest
+	var b strings.Builder
+	b.WriteString("| topic | keywords | commands |\n| --- | --- | --- |\n")
+	for _, t := range topics() {
+		fmt.Fprintf(&b, "| [%s](%s) | %s | %s |\n", t.title, t.file(), strings.Join(keywords[t.name], ", "), strings.Join(commands[t.name], ", "))
 	}
-	if len(k.details) > 0 {
-		entry += "\n"
-		if strings.HasPrefix(notes, "\n"+itemMark) { // the two lists become one
-			notes = notes[1:]
-		}
-	}
-	for _, detail := range k.details {
-		entry += wrap(itemMark+markdownSentence(detail, k.literals()), "  ")
-	}
-	return entry + notes
+	return b.String()
 }
 
 // codeInHelp matches what a help text means literally: a code span, an option, or a word with a
@@ -56,8 +54,8 @@ func (k *Keyword) markdownEntry() string {
 var codeInHelp = regexp.MustCompile("`[^`]+`" + `|--[a-z-]+|[^\s(]*[_*$\\<|=](?:\S*[^\s.,;:)])?`)
 
 // markdownSentence makes a sentence of a line of help.
-func markdownSentence(s string, literals []string) string {
-	return codeInHelp.ReplaceAllStringFunc(capitalized(s, literals), func(code string) string {
+func markdownSentence(s string) string {
+	return codeInHelp.ReplaceAllStringFunc(capitalized(s), func(code string) string {
 		return "`" + strings.Trim(code, "`") + "`"
 	}) + "."
 }

@@ -34,24 +34,12 @@ var allowLocalKeyword = reloaded(atStart(Keyword{
 }))
 
 var (
-	applyKeyword = withDetails(
-		notOriginal(queryKeyword("apply", "make a file, with all that it names, the next revision of the stored configuration",
-			Arg{Name: "FILE", Type: TypePath}, optionalWord("check"))),
-		"check: only show what would change, or why the file would be refused")
-	replaceKeyword = withDetails(
-		notOriginal(queryKeyword("replace", "replace files of the current revision, such as a certificate", Arg{Name: "NAME[=FILE] ...", Type: TypePath, list: true})),
-		"NAME is as in `revisions files`; without FILE, the local file of that name is read")
-	editKeyword = withDetails(
-		notOriginal(queryKeyword("edit", "edit the text of the current revision with $VISUAL or $EDITOR", optionalText("NAME"), optionalText("NAME=FILE ..."))),
-		"NAME: an included text instead of the main one", "NAME=FILE: supplies a file that the new text needs; no other local file is read")
-	rollbackKeyword = withDetails(
-		notOriginal(queryKeyword("rollback", "go back to revision N, by default the previous one", optionalText("N"), optionalText("keep"), optionalWord("check"))),
-		"keep: keeps the current certificates, keys and CAs", "check: only show what would change")
-	revisionsKeyword = withDetails(
-		notOriginal(queryKeyword("revisions", "list the last ten revisions", optionalWord("show", "files", "drop"), optionalText("N"), optionalText("NAME"))),
-		"show: prints the text of revision N, by default the current one, or its include NAME",
-		"files: lists its files, the main text first",
-		"drop: removes all revisions, and takes the shared settings from this node's file again")
+	applyKeyword = notOriginal(queryKeyword("apply", "make a file, with all that it names, the next revision of the stored configuration",
+		Arg{Name: "FILE", Type: TypePath}, optionalWord("check")))
+	replaceKeyword   = notOriginal(queryKeyword("replace", "replace files of the current revision, such as a certificate", Arg{Name: "NAME[=FILE] ...", Type: TypePath, list: true}))
+	editKeyword      = notOriginal(queryKeyword("edit", "edit the text of the current revision with $VISUAL or $EDITOR", optionalText("NAME"), optionalText("NAME=FILE ...")))
+	rollbackKeyword  = notOriginal(queryKeyword("rollback", "go back to revision N, by default the previous one", optionalText("N"), optionalText("keep"), optionalWord("check")))
+	revisionsKeyword = notOriginal(queryKeyword("revisions", "list the last ten revisions", optionalWord("show", "files", "drop"), optionalText("N"), optionalText("NAME")))
 )
 
 func optionalText(name string) Arg { return Arg{Name: name, Type: TypeText, Optional: true} }

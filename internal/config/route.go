@@ -16,15 +16,6 @@ var routeKeyword = Keyword{
 	Args:   []Arg{routePattern, {Name: "SERVICE", Type: TypeService}, {Name: "HOW", Type: TypeEnum, Among: []string{"strip"}, Optional: true}},
 	NoArgs: []Arg{routePattern},
 	Help:   "send clients that ask for a name to another service",
-	details: []string{
-		"with http it matches Host and path, otherwise the name in the TLS handshake",
-		"up to two * in NAME match any characters, also dots: *.example.com, static*, *shop*",
-		"the exact name wins, then the name with the most characters besides *",
-		"NAME/api matches /api and all below it; NAME=/api matches only /api",
-		"one * in PATH matches any characters, also slashes: NAME/api*, NAME/*.php, NAME/app/*.php",
-		"within a name, an exact path wins, then the longest text before *, then the longest after it",
-		"strip: the server gets the request without PATH, or without the whole segments before *",
-	},
 	check: func(s *Statement) *Error {
 		if len(s.Args) == 0 {
 			return nil

@@ -11,14 +11,8 @@ import (
 func runAsKeyword(name, programs string, field func(*Local) *string) Keyword {
 	return asClusterKeyword(Keyword{
 		Name: name, Args: []Arg{{Name: "USER", Type: TypeText}}, fileOnly: true,
-		Help: "user, such as root, that runs " + programs + " [the user of pen]",
-		details: []string{
-			"on Linux; pen must be started as root, or under systemd with the drop-in /usr/share/pen/run-as.conf",
-			"this line, the programs and cluster must be in the node's own file, not on the command line",
-			"only root may be able to write that file, its includes and their directories; the program may also belong to USER",
-			"the program starts in /, outside any chroot, with the groups, HOME and USER of that user",
-		},
-		set: func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { *field(l) = v.Text }) },
+		Help: "user, such as root, that runs " + programs,
+		set:  func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { *field(l) = v.Text }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			if *field(l) == "" {
 				return ""

@@ -9,12 +9,7 @@ import (
 	"pen/state"
 )
 
-var serveStandbyKeyword = withDetails(
-	notOriginal(onOff(state.OptServeStandby, "standbys serve too, on the listener's addresses that are not virtual")),
-	"it is for listen *:PORT, a local address or a Unix socket, and covers the service's routes; a witness serves nobody",
-	"these clients need no quorum, and keep their connections when the virtual addresses move, but not when their node restarts",
-	"each node checks the servers and applies the limits by itself; all nodes share the known clients",
-	"without it, a standby resets TCP clients from its own machine, and does not answer others")
+var serveStandbyKeyword = notOriginal(onOff(state.OptServeStandby, "standbys serve too, on the listener's addresses that are not virtual"))
 
 // serveStandby finds what keeps a standby from serving a service.
 func (c *checks) serveStandby(s *state.Service) {

@@ -4,10 +4,9 @@ import "pen/state"
 
 // serverTLSKeywords say how servers are talked to over TLS.
 var serverTLSKeywords = []Keyword{
-	withDetails(enumWord(state.OptServerTLS, "use TLS to servers, also for health checks"),
-		"verify: their certificates must be issued by a trusted CA and valid for their name", "insecure: any certificate is accepted"),
-	fileKeyword(state.OptServerTLSCAFile, "FILE", "CA certificates for verifying servers, instead of the system's"),
-	textKeyword(state.OptServerTLSName, Arg{Name: "NAME", Type: TypeHost}, "server name for TLS (SNI), instead of each server's address"),
+	enumWord(state.OptServerTLS, "use TLS to servers, also for health checks"),
+	fileKeyword(state.OptServerTLSCAFile, "FILE", "CA certificates for verifying servers"),
+	textKeyword(state.OptServerTLSName, Arg{Name: "NAME", Type: TypeHost}, "name that pen asks servers for (SNI)"),
 }
 
 // serverTLS finds what does not go together with TLS to servers.

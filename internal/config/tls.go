@@ -13,13 +13,13 @@ import (
 // files.
 var tlsKeywords = []Keyword{
 	certificateKeyword(),
-	fileKeyword(state.OptTLSKey, "FILE", "private key in PEM, if not in that file (option -K)"),
-	fileKeyword(state.OptTLSCAFile, "FILE", "CA certificates for verifying clients and completing the chain (option -G)"),
-	fileKeyword(state.OptTLSCAPath, "DIR", "directory of CA certificates (option -A)"),
+	fileKeyword(state.OptTLSKey, "FILE", "private key in PEM for the first file of ssl_certificate"),
+	fileKeyword(state.OptTLSCAFile, "FILE", "CA certificates for verifying clients and completing the chain"),
+	fileKeyword(state.OptTLSCAPath, "DIR", "directory of CA certificates"),
 	{
 		Name: "ssl_client_certificate", Kind: KindReplicated, PerService: true, NotOriginal: true,
 		Args: []Arg{{Name: "WHETHER", Type: TypeEnum, Among: clientCertificates}},
-		Help: "whether clients must present a certificate (option -R: require)",
+		Help: "whether clients must present a certificate",
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			return enumOps(s, state.OptTLSClient, clientCertificates), nil
 		},
@@ -30,7 +30,7 @@ var tlsKeywords = []Keyword{
 	{
 		Name: "ssl_ciphers", Kind: KindReplicated, PerService: true, BareAllowed: true,
 		Args: []Arg{{Name: "LIST", Type: TypeText, Optional: true}},
-		Help: "TLS 1.2 ciphers, by their OpenSSL names; the default is all secure ones",
+		Help: "TLS 1.2 ciphers, by their OpenSSL names",
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			list := ""
 			if len(s.Args) > 0 {
@@ -41,9 +41,8 @@ var tlsKeywords = []Keyword{
 	},
 	{
 		Name: "ssl_option", Kind: KindReplicated, Negatable: true, PerService: true,
-		Args:    []Arg{{Name: "WORD", Type: TypeText}},
-		Help:    "turn off a TLS version, with no_tlsv1.2 or no_tlsv1.3",
-		details: []string{"the last such line wins", "no_sslv2, no_sslv3, no_tlsv1, no_tlsv1.1 and cipher_server_preference are always in effect"},
+		Args: []Arg{{Name: "WORD", Type: TypeText}},
+		Help: "turn off a TLS version, with no_tlsv1.2 or no_tlsv1.3",
 		check: func(s *Statement) *Error {
 			if s.No || len(s.Args) == 0 || slices.Contains(tlsOptions, s.Args[0].Text) {
 				return nil
@@ -72,16 +71,8 @@ var tlsKeywords = []Keyword{
 }
 
 func certificateKeyword() Keyword {
-	k := fileKeyword(state.OptTLSCertificate, "FILE|DIR ...", "use TLS to clients, with these PEM certificates and their chains (option -E)")
+	k := fileKeyword(state.OptTLSCertificate, "FILE|DIR ...", "use TLS to clients, with these PEM certificates and their chains")
 	k.Args[0].list = true
-	k.details = append(k.details,
-		"DIR stands for its files *.pem, *.crt, *.rsa and *.ecdsa in alphabetical order; at most 1024 in all",
-		"a client gets a certificate with the name that it asks for, else a wildcard, else the first",
-		"ECDSA goes before RSA if the client supports it; acme and ssl_sni_path go before both",
-		"the key of a.crt is in that file, in a.crt.key or in a.key; that of fullchain.pem also in privkey.pem",
-		"with several certificates, a.crt.ocsp is stapled; ssl_key and ssl_ocsp_response are for a first FILE",
-		"new, changed and removed files take effect within a second",
-		continuationHelp)
 	k.ops = func(s *Statement, _ *environment) ([]state.Op, error) {
 		if s.AsksValue() {
 			return nil, nil
@@ -100,8 +91,7 @@ func certificateKeyword() Keyword {
 const maxProtocolName = 255
 
 func alpnKeyword() Keyword {
-	k := textKeyword(state.OptALPN, Arg{Name: "LIST", Type: TypeText}, "protocols that TLS clients may choose, preferred first, such as h2,http/1.1")
-	k.details = []string{"the default is these two with http, and none without"}
+	k := textKeyword(state.OptALPN, Arg{Name: "LIST", Type: TypeText}, "protocols that TLS clients may choose, preferred first")
 	k.check = func(s *Statement) *Error {
 		for _, list := range s.texts(0) {
 			for name := range strings.SplitSeq(list, ",") {

@@ -80,13 +80,8 @@ const trackForm = "[HOST:]PORT CHECK ...|exec FILE [ARG ...]|link NAME"
 var trackKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "track", Repeatable: true, Reloaded: true,
-		Args: []Arg{{Name: trackForm, Type: TypeWords}},
-		Help: "check that a node must pass to hold the virtual addresses; each line adds one",
-		details: []string{
-			"CHECK is any check of health; HOST is 127.0.0.1 by default, and the path of a Unix socket can stand for HOST:PORT",
-			`exec: the program exits with status 0; it runs without a shell; write a space in an argument as \x20`,
-			"link: the interface is up and has a carrier",
-		},
+		Args:  []Arg{{Name: trackForm, Type: TypeWords}},
+		Help:  "check that a node must pass to hold the virtual addresses; each line adds one",
 		check: checkTrack,
 		set: func(s *Statement, l *Local) {
 			if t, _, err := parseTrack(s.texts(0)); err == nil {
@@ -100,13 +95,13 @@ var trackKeywords = []Keyword{
 			return text
 		},
 	}),
-	trackTime("track_interval", "time between two runs of a tracked check; fractions like 0.5 are allowed [1]", func(t *Tracking) *time.Duration { return &t.Interval }),
+	trackTime("track_interval", "time between two runs of a tracked check; fractions are allowed", func(t *Tracking) *time.Duration { return &t.Interval }),
 	trackTime("track_fast_interval", "time between two runs while a tracked check is about to go down or up", func(t *Tracking) *time.Duration { return &t.FastInterval }),
-	trackTime("track_timeout", "how long a tracked check may take; fractions like 0.5 are allowed [1]", func(t *Tracking) *time.Duration { return &t.Timeout }),
-	trackCount("track_rise", "successful runs in a row after which a tracked check is up [1]", func(t *Tracking) *int { return &t.Rise }),
-	trackCount("track_fall", "failed runs in a row after which a tracked check is down [2]", func(t *Tracking) *int { return &t.Fall }),
-	withDetails(trackSetting("track_all_down", Arg{Name: "HOW", Type: TypeEnum, Among: []string{"release", "serve"}},
-		"what happens to the virtual addresses when no node passes its tracked checks [release]",
+	trackTime("track_timeout", "how long a tracked check may take; fractions are allowed", func(t *Tracking) *time.Duration { return &t.Timeout }),
+	trackCount("track_rise", "successful runs in a row after which a tracked check is up", func(t *Tracking) *int { return &t.Rise }),
+	trackCount("track_fall", "failed runs in a row after which a tracked check is down", func(t *Tracking) *int { return &t.Fall }),
+	trackSetting("track_all_down", Arg{Name: "HOW", Type: TypeEnum, Among: []string{"release", "serve"}},
+		"what happens to the virtual addresses when no node passes its tracked checks",
 		func(s *Statement, t *Tracking) { t.Serve = s.Args[0].Text == "serve" },
 		func(t *Tracking) string {
 			if t.Serve {
@@ -114,9 +109,8 @@ var trackKeywords = []Keyword{
 			}
 			return "release"
 		}),
-		"release: no node holds them", "serve: one node holds them all the same"),
-	withDetails(trackSetting("track_expect", Arg{Name: "NODES", Type: TypeEnum, Among: []string{"all", "one"}},
-		"how many nodes pass their tracked checks when all is well [all]",
+	trackSetting("track_expect", Arg{Name: "NODES", Type: TypeEnum, Among: []string{"all", "one"}},
+		"how many nodes pass their tracked checks when all is well",
 		func(s *Statement, t *Tracking) { t.ExpectOne = s.Args[0].Text == "one" },
 		func(t *Tracking) string {
 			if t.ExpectOne {
@@ -124,14 +118,12 @@ var trackKeywords = []Keyword{
 			}
 			return "all"
 		}),
-		"one: a node that fails is not reported as a problem while the holder passes, as with the replicas of a database"),
 	trackSetting("track_host", Arg{Name: "NAME", Type: TypeHost}, "host name for tracked HTTP and TLS checks; the certificate must be valid for it",
 		func(s *Statement, t *Tracking) { t.Host = s.Args[0].Text }, func(t *Tracking) string { return t.Host }),
 	trackSetting("track_user", Arg{Name: "NAME", Type: TypeText}, "user that tracked mysql, postgres and redis checks log in as",
 		func(s *Statement, t *Tracking) { t.User = s.Args[0].Text }, func(t *Tracking) string { return t.User }),
-	withDetails(trackSetting("track_password_file", Arg{Name: "FILE", Type: TypePath}, "file with the password that tracked mysql, postgres and redis checks log in with",
+	trackSetting("track_password_file", Arg{Name: "FILE", Type: TypePath}, "file with the password that tracked mysql, postgres and redis checks log in with",
 		func(s *Statement, t *Tracking) { t.PasswordFile = s.file() }, func(t *Tracking) string { return t.PasswordFile }),
-		"a relative path starts in the directory of the configuration file"),
 	reloaded(runAsKeyword("track_run_as", "the programs of track exec", func(l *Local) *string { return &l.Tracking.RunAs })),
 }
 

@@ -11,12 +11,6 @@ var weightedRoundRobinKeyword = Keyword{
 	Name: "weighted_roundrobin", Kind: KindReplicated, Negatable: true, BareAllowed: true, PerService: true, NotOriginal: true,
 	Args: []Arg{{Name: "sticky", Type: TypeEnum, Among: []string{"sticky"}, Optional: true}},
 	Help: "choose servers in turn, in proportion to their weights",
-	details: []string{
-		"a server is chosen for each connection; with http_reuse for each request, with cookie for each new cookie",
-		"sticky: remember clients, and choose only for new ones",
-		"a server without a weight counts as 1; weight 0 gets no new clients while another server has a weight",
-		"it overrides hash, weight and leastconn; prio overrides it",
-	},
 	ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 		mode := state.WeightedOn
 		switch {

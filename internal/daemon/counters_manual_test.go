@@ -11,16 +11,20 @@ import (
 	"pen/state"
 )
 
-// TestManualHasEveryCounter: reference.md names each row, or its family ("refused_tls_...").
+// TestManualHasEveryCounter: the reference names each row, or its family ("refused_tls_...").
 func TestManualHasEveryCounter(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/reference.md")
+	guide, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, table, _ := strings.Cut(string(guide), "\n## Counters\n")
 	table, _, _ = strings.Cut(table, "\n## ")
 	table = strings.Replace(table, "`refused_...`", "", 1) // each reason needs its own row
-	_, refusals, _ := strings.Cut(string(guide), "\n#### Refusals\n")
+	diagnosis, err := os.ReadFile("../../docs/reference/diagnosis.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, refusals, _ := strings.Cut(string(diagnosis), "\n### Refusals\n")
 	refusals, _, _ = strings.Cut(refusals, "\n#")
 	documented := regexp.MustCompile("`([a-z_]+)(\\.\\.\\.)?`").FindAllStringSubmatch(table+refusals, -1)
 	has := func(name string) bool {
@@ -50,7 +54,7 @@ func TestManualHasEveryCounter(t *testing.T) {
 		}
 		for _, m := range regexp.MustCompile(`(?:\b\w+\.(?:Counter|Gauge)\(|\b\w+\(metrics\.Figure\{\s*Name: )"([a-z_]+)"(,?)`).FindAllStringSubmatch(string(text), -1) {
 			if rows++; m[2] != "" && !has(m[1]) {
-				t.Errorf("%s: reference.md does not have %s", file, m[1])
+				t.Errorf("%s: the reference does not have %s", file, m[1])
 			}
 		}
 	}
@@ -68,7 +72,7 @@ func TestManualHasEveryCounter(t *testing.T) {
 	}
 	for reason := range p.Stats("").Refused {
 		if !has("refused_" + reason) {
-			t.Errorf("reference.md does not have refused_%s", reason)
+			t.Errorf("the reference does not have refused_%s", reason)
 		}
 	}
 }

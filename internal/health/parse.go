@@ -15,25 +15,24 @@ import (
 type Kind struct {
 	Name  string
 	Args  string // as usage shows them
-	About string // one line, lower case, no period
 	parse func(args []string) (*Check, error)
 }
 
 // kinds are all of them, the general ones first.
 var kinds = []Kind{
-	{"tcp", "", "the server accepts a connection", plain(tcp{})},
-	{"tls", "", "the TLS handshake succeeds, and the certificate has not expired", plain(tlsHandshake{})},
-	{"http", "[METHOD] PATH [STATUS...] [body TEXT]", "the response has one of these statuses (default 200-399), and its body contains TEXT", parseHTTP(false)},
-	{"https", "[METHOD] PATH [STATUS...] [body TEXT]", "the same over TLS", parseHTTP(true)},
-	{"udp", "SEND EXPECT", "the reply to the datagram SEND contains EXPECT", parseUDP},
-	{"smtp", "", "the server sends its greeting and answers EHLO", plain(smtp{})},
-	{"mysql", "", "the server responds to a login; see health_user", plain(mysql{})},
-	{"postgres", "[primary]", "the server responds to a login; with primary, it must not be a standby", withRole(postgres{}, postgres{primary: true})},
-	{"redis", "[primary]", "the server answers PING; with primary, it must not be a replica", withRole(redis{}, redis{primary: true})},
-	{"dns", "NAME", "the server resolves NAME", parseDNS},
-	{"ldap", "", "the server responds to an anonymous bind", plain(ldap{})},
-	{"exec", "FILE", "the program exits with status 0", parseProgram},
-	{"none", "", "no checks, and no tests of failed servers", plain(nil)},
+	{"tcp", "", plain(tcp{})},
+	{"tls", "", plain(tlsHandshake{})},
+	{"http", "[METHOD] PATH [STATUS...] [body TEXT]", parseHTTP(false)},
+	{"https", "[METHOD] PATH [STATUS...] [body TEXT]", parseHTTP(true)},
+	{"udp", "SEND EXPECT", parseUDP},
+	{"smtp", "", plain(smtp{})},
+	{"mysql", "", plain(mysql{})},
+	{"postgres", "[primary]", withRole(postgres{}, postgres{primary: true})},
+	{"redis", "[primary]", withRole(redis{}, redis{primary: true})},
+	{"dns", "NAME", parseDNS},
+	{"ldap", "", plain(ldap{})},
+	{"exec", "FILE", parseProgram},
+	{"none", "", plain(nil)},
 }
 
 // Kinds are the kinds of checks.

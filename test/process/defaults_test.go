@@ -3,30 +3,32 @@
 package process
 
 import (
-	"os"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"pen/internal/config"
 )
 
 // TestManualHasTheDefaults gives a new pen each default that the manual names: nothing changes.
 func TestManualHasTheDefaults(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/reference.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rows := regexp.MustCompile("(?m)^### (\\w+)\n(?:\n|[^#\n].*\n)*?Default: `(\\w+)`").FindAllStringSubmatch(string(page), -1)
-	if len(rows) < 14 {
-		t.Fatalf("got %d defaults, want 14 at least", len(rows))
+	pages := strings.Join(slices.Sorted(maps.Values(config.ReferencePages())), "")
+	rows := regexp.MustCompile(`Syntax: +(\[no\] )?(\w+).*\nDefault: +(.+?)(?: \(.*)?\nScope:.*\nApplied by: reload, command`).FindAllStringSubmatch(pages, -1)
+	if len(rows) < 80 {
+		t.Fatalf("got %d defaults, want 80 at least", len(rows))
 	}
 	d := serve(t, "{listen}", "{a}")
 	for _, row := range rows {
-		word, value := row[1], row[2]
-		switch value {
-		case "on":
+		negatable, word, value := row[1] != "", row[2], row[3]
+		switch {
+		case value == "unset" && !negatable:
+			continue
+		case value == "on":
 			value = ""
-		case "off":
+		case negatable && (value == "off" || value == "unset"):
 			word, value = "no "+word, ""
 		}
 		if got := d.ask(strings.TrimSpace(word + " " + value)); strings.HasPrefix(got, "error") || value != "" && value != "auto" && got != "" && !strings.Contains(got, value) {

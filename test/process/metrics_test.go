@@ -102,13 +102,13 @@ func TestMetrics(t *testing.T) {
 			t.Errorf("counters has %s, the metrics do not", name)
 		}
 	}
-	guide, err := os.ReadFile("../../docs/reference.md")
+	guide, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name := range m {
 		if strings.HasPrefix(name, "pen_server_") && !strings.Contains(string(guide), "`"+name+"`") {
-			t.Errorf("reference.md does not have %s", name)
+			t.Errorf("reference/metrics.md does not have %s", name)
 		}
 	}
 	if got := d.ask("metrics"); got != port+"\n" {

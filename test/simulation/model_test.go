@@ -43,7 +43,7 @@ type change struct {
 var heartbeatTimeouts = map[string]time.Duration{"fast": time.Second / 10, "lan": time.Second / 5, "vm": time.Second / 2, "wan": time.Second}
 
 const (
-	trackBound = 5*time.Second + time.Second // reference.md, "Time to release the address", with the longest timing
+	trackBound = 5*time.Second + time.Second // reference/tracking.md, "Time to release the address", with the longest timing
 	lonelyWait = 30 * time.Second            // of a node that starts alone
 	reunion    = 2 * time.Second             // for a pair to hear each other again
 	holdTime   = 3 * time.Second             // of a pair's holder without its gateway, with the longest timing
@@ -160,7 +160,7 @@ func (m *machine) hearsLeader() bool {
 	return m.hasQuorum() && (len(m.cutFrom) == 0 || m.status().Leader != "")
 }
 
-// isStuck reports whether the holder stays despite a fault, as reference.md says under "Choice of the
+// isStuck reports whether the holder stays despite a fault, as the reference says under "Choice of the
 // holder": without its servers if a service has `source`, and without its route if it hears no better node.
 // A move for servers also needs a successor that can be elected, and whose disk has room.
 func (s *site) isStuck() bool {

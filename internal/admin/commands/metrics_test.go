@@ -103,7 +103,7 @@ func TestFallbackMetrics(t *testing.T) {
 
 // TestManualHasEveryClusterSeries, and no other.
 func TestManualHasEveryClusterSeries(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/reference.md")
+	guide, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,13 +122,13 @@ func TestManualHasEveryClusterSeries(t *testing.T) {
 	logged := map[string]bool{"pen_cluster_addresses": true} // which addClusterMetrics adds
 	for _, name := range regexp.MustCompile(`pen_cluster_[a-z_]+`).FindAllString(string(guide), -1) {
 		if families[name] == nil && !logged[name] {
-			t.Errorf("reference.md has %s, which is not there", name)
+			t.Errorf("reference/metrics.md has %s, which is not there", name)
 		}
 		logged[name] = true
 	}
 	for name := range families {
 		if !logged[name] {
-			t.Errorf("reference.md does not have %s", name)
+			t.Errorf("reference/metrics.md does not have %s", name)
 		}
 	}
 }

@@ -102,7 +102,7 @@ func (c *record) promised() bool {
 	return true
 }
 
-// The exceptions, in the words of docs/reference.md.
+// The exceptions, in the words of docs/reference/moves.md.
 const (
 	exceptSuccessor = "a client that runs on the successor itself"
 	exceptOnNode    = "on a node that gains or loses the address"

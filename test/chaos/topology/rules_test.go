@@ -41,7 +41,7 @@ func TestJudge(t *testing.T) {
 }
 
 func TestManualStatesTheExceptions(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference.md")
+	page, err := os.ReadFile("../../../docs/reference/moves.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,76 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+)
+
+// The fields that begin an entry. docs/reference/README.md explains their values.
+const (
+	fieldSyntax    = "Syntax"
+	fieldDefault   = "Default"
+	fieldScope     = "Scope"
+	fieldAppliedBy = "Applied by"
+	fieldExample   = "Example"
+)
+
+var fieldLabels = []string{fieldSyntax, fieldDefault, fieldScope, fieldAppliedBy, fieldExample}
+
+// fields returns the lines of each field. Default and example come from the note. The others follow
+// from the keyword's row, unless the note has them too.
+func (k *Keyword) fields() map[string][]string {
+	fields := map[string][]string{fieldSyntax: k.syntax()}
+	isSetting := !k.isCommand && k.Kind != KindIgnored && k.Kind != KindUnavailable
+	if isSetting || k.PerService {
+		fields[fieldScope] = []string{k.scope()}
+	}
+	if isSetting {
+		fields[fieldAppliedBy] = []string{k.appliedBy()}
+	}
+	_, n := k.note()
+	maps.Copy(fields, n.fields)
+	return fields
+}
+
+// fieldText returns the fields with these labels as aligned lines.
+func (k *Keyword) fieldText(indent string, labels []string) string {
+	var b strings.Builder
+	fields := k.fields()
+	for _, label := range labels {
+		shown := label + ":"
+		for _, value := range fields[label] {
+			fmt.Fprintf(&b, "%s%-11s %s\n", indent, shown, value)
+			shown = ""
+		}
+	}
+	return b.String()
+}
+
+// syntax is like usages, but has a second line only if the `no` form takes arguments.
+func (k *Keyword) syntax() []string {
+	if k.Negatable && len(k.NoArgs) == 0 {
+		return []string{"[no] " + k.Usage()}
+	}
+	return k.usages()
+}
+
+func (k *Keyword) scope() string {
+	switch {
+	case k.PerService:
+		return "service"
+	case k.Kind == KindLocal:
+		return "node"
+	}
+	return "global"
+}
+
+func (k *Keyword) appliedBy() string {
+	switch {
+	case k.Reloaded:
+		return "reload"
+	case k.StartOnly:
+		return "restart"
+	}
+	return "reload, command"
+}
