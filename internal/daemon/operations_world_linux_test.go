@@ -271,6 +271,9 @@ func (w *world) put(name, text string) {
 // expand replaces the variables in text. Each of $PORT1, $PORT2, ... is a free port.
 func (w *world) expand(text string) string {
 	return os.Expand(text, func(name string) string {
+		if name == strings.ToLower(name) { // a variable of header
+			return "$" + name
+		}
 		if _, known := w.vars[name]; !known && strings.HasPrefix(name, "PORT") {
 			w.vars[name] = strconv.Itoa(rig.NewPort(w.t))
 		}
