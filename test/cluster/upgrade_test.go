@@ -306,8 +306,8 @@ func (s *suite) until(t testing.TB, line string) {
 // Three nodes that are told in the same second restart one after the other, the holder too, and the
 // address is served all the time.
 func TestUpgradeTogether(t *testing.T) {
-	rig.Long(t, rig.MakesLoad)
-	s := begin(t)
+	rig.Slow(t)
+	s := begin(t, "timing vm")
 	starts := func(n *lab.Node) int { return strings.Count(s.Pen(n).Log(), "pen serves") }
 	var asked sync.WaitGroup
 	for _, n := range s.Nodes {
