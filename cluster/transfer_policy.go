@@ -22,7 +22,7 @@ func (t *Transfers) applyPolicy(ctx context.Context, c *raftCore) (again bool) {
 	s.PreemptionDue = t.shouldPreempt(c, s.Best().ID)
 	d := s.Decide()
 	if d.Action != succession.Transfer {
-		p.largerSince = time.Time{}
+		p.largerSince, p.failed = time.Time{}, transferAttempt{}
 		if d.Action == succession.Detour {
 			t.takeDetour(ctx, c, d)
 		}
@@ -49,7 +49,11 @@ func (t *Transfers) applyPolicy(ctx context.Context, c *raftCore) (again bool) {
 	} else if d.Gain {
 		t.recordCapacityMove(c, c.raft.CurrentTerm())
 	}
-	t.log.Info("transferring the address", "reason", why, "member", t.label(to))
+	attempt := transferAttempt{term: c.raft.CurrentTerm(), to: to, why: why}
+	retry := attempt == p.failed
+	if !retry {
+		t.log.Info("transferring the address", "reason", why, "member", t.label(to))
+	}
 	switch err := t.transferLeadership(ctx, c, plan); {
 	case errors.Is(err, errCalledOff):
 		t.log.Info("transfer of the address called off: its reason is gone", "reason", why)
@@ -57,7 +61,10 @@ func (t *Transfers) applyPolicy(ctx context.Context, c *raftCore) (again bool) {
 	case err != nil && !t.leaders.lease().Valid:
 		return true // the lease has ended, so this node holds nothing
 	case err != nil:
-		t.log.Warn("transfer of the address failed", "reason", why, "err", err)
+		if !retry || err.Error() != p.failure {
+			t.log.Warn("transfer of the address failed", "reason", why, "err", err)
+		}
+		p.failed, p.failure = attempt, err.Error()
 		pause := max(time.Second, 2*t.timeout.get())
 		if !serves && !plan.ifPrepared {
 			pause = t.timeout.get() // it may be the only candidate, and no node has the address
@@ -99,10 +106,20 @@ type transferPolicy struct {
 
 	detourSince, detourSeen time.Time // when the current detour was first and last seen
 
+	// The last failed transfer and its error. A cause can last for hours, and is logged once.
+	failed  transferAttempt
+	failure string
+
 	// nobodyReady is the term in which the last successorWait found no successor; zero if it found
 	// one.
 	nobodyReady atomic.Uint64
 	faultMoves  atomic.Uint64
+}
+
+// transferAttempt identifies a transfer across its retries.
+type transferAttempt struct {
+	term    uint64
+	to, why string
 }
 
 // isSustained reports whether another node has had more capacity for at least moment. When a switch

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -253,7 +254,9 @@ func (r *Monitor) checkAsHolder(ctx context.Context) {
 		return
 	}
 	why := fmt.Sprintf("%s; %s does", gain, cmp.Or(to.Name, to.Addr.Addr().String()))
-	r.Log.Warn("transferring the address", "reason", why)
+	if retry := strings.HasPrefix(r.KeepReason(), why); !retry {
+		r.Log.Warn("transferring the address", "reason", why)
+	}
 	drain := !again.isolated && len(again.Reached) > 0
 	if err := r.Transfer(ctx, to.ID, why, drain); err != nil {
 		r.setKeepReason(fmt.Sprintf("%s: %v", why, err))
