@@ -144,14 +144,28 @@ func decodeForced(b []byte) ([]state.Command, error) {
 func (f *forcedChanges) commands() []state.Command { return f.list.Load().commands }
 
 // add appends a change. base is the view without the pending changes. An operator's change must be on
-// the disk first. An observation takes effect in any case, since clients depend on it.
+// the disk first. An observation or an undrain takes effect in any case, since clients depend on it.
 func (f *forcedChanges) add(base *state.View, addressesAt state.Time, c state.Command) error {
 	f.changing.Lock()
 	defer f.changing.Unlock()
 	if IsObservation(c) {
 		return f.replace(withObservation(base, addressesAt, f.commands(), c), false)
 	}
-	return f.replace(append(slices.Clip(f.commands()), c), true)
+	return f.replace(append(slices.Clip(f.commands()), c), !isUndrain(c))
+}
+
+// isUndrain reports whether c does nothing but undrain a node.
+func isUndrain(c state.Command) (found bool) {
+	for _, o := range c.Ops {
+		switch o := o.(type) {
+		case state.Request, state.Timestamp:
+		case state.SetNode:
+			found = !o.Drained
+		default:
+			return false
+		}
+	}
+	return found
 }
 
 // drop removes a change once it is committed or rejected. It may have been merged into a later one

@@ -131,7 +131,10 @@ func (s *site) rest() {
 		s.eventually(ordersEnd, s.deadline().Add(time.Minute), s.waitingUpgrade)
 		deadline = s.settle()
 	}
-	s.eventually(ordersEnd, deadline, s.waitingDrain)
+	if s.waitingDrain() != "" {
+		s.eventually(ordersEnd, deadline, s.waitingDrain)
+		deadline = s.settle()
+	}
 	s.eventually(follows, deadline.Add(2*time.Minute), s.missingCertificate)
 	s.eventually(follows, deadline, s.wrongCertificate)
 	s.eventually(pointsAtIt, deadline, s.wrongPointer)
@@ -273,18 +276,27 @@ func (s *site) waitingUpgrade() string {
 	}
 	for _, m := range s.machines {
 		if m.runs() && m.upgrading && (!m.answers() || m.hasSuccessor()) {
-			for _, o := range s.all(func(o *machine) bool { return o.holds() && !o.answers() && s.is("arp") }) {
-				o.do("cluster close " + o.name)
-			}
+			s.endDrains()
 			return fmt.Sprintf("%s does not restart: %s", m, m.status().UpgradeWaits)
 		}
 	}
 	return ""
 }
 
+func (s *site) endDrains() {
+	for _, m := range s.all(func(m *machine) bool { return m.holds() && !m.answers() && s.is("arp") }) {
+		m.do("cluster close " + m.name)
+	}
+}
+
+// waitingDrain also ends the drains beside a cut: a move waits for a draining node that the
+// successor does not hear.
 func (s *site) waitingDrain() string {
 	for _, m := range s.all((*machine).answers) {
 		if m.drained == yes && m.hasSuccessor() {
+			if !s.isConnected() {
+				s.endDrains()
+			}
 			return m.name + " is drained, and keeps the address"
 		}
 	}
@@ -377,6 +389,7 @@ func (s *site) followAdvice() bool {
 	reply, ok := m.do(advice[1])
 	s.demand(adviceWorks, ok && (!takeover || m.answers()), "%s recommends %s, and replies: %s", m, advice[1], reply)
 	m.drained = no
+	m.recordUndrain(m)
 	return true
 }
 

@@ -35,7 +35,8 @@ type machine struct {
 	checkHangs                                 bool
 	drained                                    knowledge
 	drainedAt                                  time.Time
-	badCertificate                             bool // its file is missing or expired
+	unsavedUndrains                            []*machine // a restart may forget them
+	badCertificate                             bool       // its file is missing or expired
 	lostCertificateAt                          time.Time
 	soundSince                                 time.Time // see judgeHolding
 	heardSince                                 map[*machine]time.Time
@@ -128,6 +129,10 @@ func (m *machine) start() {
 	for _, o := range s.machines {
 		o.knowsHeld = o.knowsHeld && o.hears(m) // or m may hold before it is told
 	}
+	for _, o := range m.unsavedUndrains {
+		o.drained = max(o.drained, maybe)
+	}
+	m.unsavedUndrains = nil
 	restarts := false
 	host := daemon.Host{
 		Name: m.name, Cluster: p.stack, Traffic: p.stack, CA: p, Disk: p, Files: m.ownFiles, Kernel: p.configure,

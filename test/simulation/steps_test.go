@@ -204,8 +204,16 @@ func setDrainedOn(on, m *machine, verb string, to knowledge) {
 	switch effect(on.do("cluster " + verb + " " + m.name)) {
 	case yes:
 		m.drained, m.drainedAt = to, time.Now()
+		on.recordUndrain(m)
 	case no:
 		m.drained = before
+	}
+}
+
+// recordUndrain notes that m may have the undrain of o only in its memory.
+func (m *machine) recordUndrain(o *machine) {
+	if o.drained == no && !m.hasWorkingDisk() {
+		m.unsavedUndrains = append(m.unsavedUndrains, o)
 	}
 }
 
