@@ -17,10 +17,11 @@ import (
 
 // Table has the routes of a service. It never changes.
 type Table struct {
-	exact    map[string]paths
-	wildcard map[string]paths // by what follows the *: ".example.com", or nothing
-	partial  []paths          // see state.IsPartialName; in order of precedence
-	hasPaths bool
+	exact        map[string]paths
+	wildcard     map[string]paths // by what follows the *: ".example.com", or nothing
+	partial      []paths          // see state.IsPartialName; in order of precedence
+	hasPaths     bool
+	hasWildNames bool // other than "*"
 }
 
 // paths are the routes of one name, in order of precedence.
@@ -56,6 +57,7 @@ func New(routes state.Routes) *Table {
 	for pattern, to := range routes {
 		name, path := state.SplitPattern(pattern)
 		t.hasPaths = t.hasPaths || path != ""
+		t.hasWildNames = t.hasWildNames || name != "*" && strings.Contains(name, "*")
 		r := pathRoute{state.ParsePath(path), Match{Service: to.To}, name}
 		names := t.exact
 		if state.IsPartialName(name) {
@@ -81,11 +83,15 @@ func New(routes state.Routes) *Table {
 // For the order of names see state.CompareNames, and for the paths of each state.Path.Compare.
 //
 // It returns an error beside the match if the path is ambiguous: a reading of what the server would
-// get has another match, or leaves the prefix that the match strips.
+// get has another match, or leaves the prefix that the match strips. So it does for a name that is
+// too long to compare, which would get past a wildcard that refuses it.
 func (t *Table) Find(host, urlPath []byte) (Match, error) {
 	var room [state.MaxHostName]byte
 	name := canonicalHost(room[:0], host)
 	m := t.find(name, urlPath)
+	if t.hasWildNames && len(name) == 0 && len(host) > state.MaxHostName {
+		return m, errLongName
+	}
 	if !t.hasPaths || hasOneReading(urlPath) {
 		return m, nil
 	}
@@ -108,7 +114,10 @@ func (t *Table) Find(host, urlPath []byte) (Match, error) {
 	return m, nil
 }
 
-var errClimbs = errors.New("it climbs out of the stripped prefix")
+var (
+	errClimbs   = errors.New("it climbs out of the stripped prefix")
+	errLongName = fmt.Errorf("the host name has more than %d characters", state.MaxHostName)
+)
 
 func (t *Table) find(host, urlPath []byte) Match {
 	if m := t.exact[string(host)].find(urlPath); m.Service != "" {

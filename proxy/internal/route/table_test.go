@@ -24,11 +24,21 @@ func TestPrecedence(t *testing.T) {
 		"a.test": "a.test", "A.Test./": "a.test", "a.test/api": "a.test/api", "a.test/api/": "a.test/api", "a.test/apiary": "a.test", "a.test/API": "a.test",
 		"a.test/api/v2/x": "a.test/api/v2", "a.test/status": "a.test", "b.test/only": "b.test/only", "b.test/other": "*.test",
 		"x.y.eu.test/": "*.eu.test", "eu.test/": "*.test", "test/": "*", ".test/": "*", "/status": "*/status", "": "*",
-		"a.test/api/a%2Fb//c/../d": "a.test/api", "a.test/100%": "a.test", strings.Repeat("a", 300) + ".test": "*",
+		"a.test/api/a%2Fb//c/../d": "a.test/api", "a.test/100%": "a.test", strings.Repeat("a", 248) + ".test.": "*.test",
 	} {
 		host, path := state.SplitPattern(url)
 		if got, ambiguous := table.Find([]byte(host), []byte(path)); got.Service != want || ambiguous != nil {
 			t.Errorf("%s takes %v, ambiguous %v; want %q", url, got, ambiguous, want)
+		}
+	}
+}
+
+func TestLongNameGetsPastNoWildcard(t *testing.T) {
+	host := []byte(strings.Repeat("a", 249) + ".test")
+	for pattern, refused := range map[string]bool{"a*": true, "*.test": true, "a.test": false} {
+		table := New(state.Routes{pattern: {To: "closed"}, "*": {To: "open"}})
+		if got, err := table.Find(host, nil); (err != nil) != refused || got.Service != "open" {
+			t.Errorf("route %s: got %v, %v; want an error: %v", pattern, got, err, refused)
 		}
 	}
 }
