@@ -31,6 +31,7 @@ type arrivals struct {
 	resets   int
 	failures []error
 	answered time.Time
+	gapEnd   time.Time
 	gap      time.Duration // the longest between two answers
 	// The gap is judged by the clients that arrive in it, so that a stall of the test does not count.
 	unanswered, mostUnanswered int
@@ -67,7 +68,10 @@ func (a *arrivals) arrive() {
 			a.through, a.streak = through, 0
 		}
 		a.streak++
-		a.gap, a.answered, a.unanswered = max(a.gap, now.Sub(a.answered)), now, 0
+		if gap := now.Sub(a.answered); gap > a.gap {
+			a.gap, a.gapEnd = gap, now
+		}
+		a.answered, a.unanswered = now, 0
 	case connected && (mayReset || a.mayReset):
 		a.resets++
 	default:
@@ -116,9 +120,9 @@ func (a *arrivals) awaitStreak(m *machine, d time.Duration) {
 	}
 }
 
-// changingHands runs the step in which the address passes between keepalived and pen. Only there may
+// changingHands runs the steps in which both keepalived and pen have the address. Only there may
 // an established connection be lost.
-func (a *arrivals) changingHands(to *machine, step func()) {
+func (a *arrivals) changingHands(steps func()) {
 	a.t.Helper()
 	allow := func(resets bool) {
 		a.mu.Lock()
@@ -126,8 +130,7 @@ func (a *arrivals) changingHands(to *machine, step func()) {
 		a.mayReset = resets
 	}
 	allow(true)
-	step()
-	a.awaitAnswersThrough(to)
+	steps()
 	allow(false)
 }
 
@@ -135,8 +138,8 @@ func (a *arrivals) changingHands(to *machine, step func()) {
 func (a *arrivals) judge(what string) {
 	a.t.Helper()
 	a.stop()
-	a.t.Logf("%s: %d connections, %d failed, %d reset as the address changed hands; longest gap %v",
-		what, a.count, len(a.failures), a.resets, a.gap.Round(time.Millisecond))
+	a.t.Logf("%s: %d connections, %d failed, %d reset as the address changed hands; longest gap %v, until %s",
+		what, a.count, len(a.failures), a.resets, a.gap.Round(time.Millisecond), a.gapEnd.Format(time.StampMilli))
 	if len(a.failures) > 0 {
 		a.t.Errorf("%s: the first connection that failed: %v", what, a.failures[0])
 	}

@@ -51,10 +51,13 @@ func newSwitchover(t *testing.T, machines int) *switchover {
 	}
 	s.master.logsInTo(s.backup)
 	for m, priority := range map[*machine]string{s.master: "priority 150", s.backup: "priority 50"} {
+		// The script must not time out on a busy machine, and a master that has run for long has
+		// sent its second burst of announcements.
+		inLab := strings.NewReplacer("priority 150", priority+"\ngarp_master_delay 0", "interval 1\n", "interval 60\n")
 		for program, name := range map[string]string{"haproxy": "haproxy.cfg", "keepalived": "keepalived.conf"} {
 			dir := m.at("system/etc/" + program)
 			must(t, os.Mkdir(dir, 0o755))
-			rig.WriteFile(t, dir, name, strings.Replace(blocks(t, migration(t), program)[0], "priority 150", priority, 1))
+			rig.WriteFile(t, dir, name, inLab.Replace(blocks(t, migration(t), program)[0]))
 		}
 	}
 	for _, m := range s.nodes[:2] {
@@ -106,7 +109,7 @@ func (s *switchover) follow(heading string, steps func()) {
 func (s *switchover) over() {
 	s.backup.script(s.nextBlock())
 	withWitness, without := s.nextBlock(), s.nextBlock()
-	s.clients.changingHands(s.backup, func() {
+	s.clients.changingHands(func() {
 		if s.witness == nil {
 			s.backup.script(without)
 		} else {
@@ -114,8 +117,9 @@ func (s *switchover) over() {
 			s.backup.script(withWitness)
 		}
 		s.backup.says("HOLDER", "cluster")
+		s.clients.awaitAnswersThrough(s.backup)
+		s.master.script(s.nextBlock())
 	})
-	s.master.script(s.nextBlock())
 	s.holder(s.master)
 	if !rig.Eventually(patience, s.isAtRest) {
 		s.t.Fatal("not all nodes are eligible")
@@ -136,7 +140,10 @@ func (s *switchover) back() {
 
 	s.master.script(s.nextBlock())
 	s.clients.awaitAnswersThrough(s.backup)
-	s.clients.changingHands(s.master, func() { s.master.script(s.nextBlock()) })
+	s.clients.changingHands(func() {
+		s.master.script(s.nextBlock())
+		s.clients.awaitAnswersThrough(s.master)
+	})
 	idle.Close()
 	last := s.nextBlock()
 	if s.backup.script(last); s.witness != nil {
