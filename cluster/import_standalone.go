@@ -52,7 +52,7 @@ func stateSummary(v *state.View) string {
 	servers, clients, entries := 0, 0, 0
 	for _, s := range v.Services {
 		servers += len(s.Servers)
-		clients += s.Clients().Len()
+		clients += s.Clients().Known()
 	}
 	for _, l := range v.ACL {
 		entries += len(l.Entries)

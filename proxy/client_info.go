@@ -64,6 +64,16 @@ func (p *Proxy) FindClient(service string, client netip.Addr) (w ClientInfo, ok 
 	return w, true
 }
 
+// ClientCount returns how many clients of a service this node knows, whether replicated or not.
+func (p *Proxy) ClientCount(sv *state.Service) int {
+	if f := p.frontend(sv.Name); f != nil {
+		if n, local := f.backend.Affinity().LocalLen(); local {
+			return n
+		}
+	}
+	return sv.Clients().Known()
+}
+
 // previewRefusal returns ClientInfo.Refusal for a client, given the reason from Preview.
 func (f *frontend) previewRefusal(e *engine, client netip.Addr, why affinity.Reason) string {
 	limit := f.previewLimits(client)

@@ -23,13 +23,16 @@ type Table struct {
 	size    atomic.Int64  // slots in use
 	max     atomic.Int64  // slots there are
 	horizon atomic.Uint32 // clients last seen before this second are forgotten
+	lruUsed atomic.Uint32 // the second in which the next client to be evicted was last seen
+	expired expiredRun
 
 	// The rest belongs to the machine.
 	free   bitmap
 	newest link
 	oldest link
 
-	newestWins bool // see effect
+	newestWins bool   // see effect
+	retention  uint32 // for how many seconds an expired client keeps its slot, see MaxVisitLag
 }
 
 // Entry is what a table knows about one client.
@@ -59,6 +62,17 @@ func newTable(slots int) *Table {
 // the tracking time of the service is not known. It allocates nothing, takes no
 // lock, and its cost does not depend on the size of the table.
 func (t *Table) Lookup(client netip.Addr) (Entry, bool) {
+	if e, ok := t.LookupRetained(client); ok && e.Used >= t.Horizon() {
+		return e, true
+	}
+	return Entry{}, false
+}
+
+// Horizon returns the time before which visits have expired.
+func (t *Table) Horizon() Time { return Time(t.horizon.Load()) * 1000 }
+
+// LookupRetained is like Lookup, but also finds an expired client that still has its slot.
+func (t *Table) LookupRetained(client netip.Addr) (Entry, bool) {
 	k := keyOf(client)
 	h := t.index.hash(k)
 	for try := 1; ; try++ {
@@ -67,7 +81,7 @@ func (t *Table) Lookup(client netip.Addr) (Entry, bool) {
 		case !sure && try%16 == 0:
 			runtime.Gosched()
 		case !sure:
-		case !found || d.used() < t.horizon.Load():
+		case !found:
 			return Entry{}, false
 		default:
 			return entryOf(slot, k, d), true
@@ -98,8 +112,8 @@ func (t *Table) find(k key, h uint32) (slot uint32, d data, found, sure bool) {
 	return slot, d, found, gate.Load() == before
 }
 
-// Len returns the number of slots in use. Clients whose tracking time has just
-// run out are among them until their slot is cleared.
+// Len returns the number of slots in use. Expired clients are among them until their slot is
+// cleared; see Known.
 func (t *Table) Len() int { return int(t.size.Load()) }
 
 // Max returns the number of slots.
@@ -156,7 +170,7 @@ func (t *Table) expire(now Time, tracking int) {
 func (t *Table) removeExpired(n int) {
 	for ; n > 0 && t.oldest != 0; n-- {
 		slot := t.oldest.slot()
-		if t.pages.at(slot).load().used() >= t.horizon.Load() {
+		if t.retains(t.pages.at(slot).load()) {
 			return
 		}
 		t.remove(slot)
@@ -172,7 +186,7 @@ func (t *Table) visit(v Visit, now Time) {
 	k := keyOf(v.Client)
 	h := t.index.hash(k)
 	slot, d, found, _ := t.find(k, h)
-	if found && d.used() < t.horizon.Load() {
+	if found && d.used() < t.horizon.Load() && (v.Server != KeepServer || !t.retains(d)) {
 		t.remove(slot)
 		found = false
 	}
@@ -220,7 +234,7 @@ func (t *Table) refresh(slot uint32, d data, server int, used uint32) {
 	}
 	r, o := t.pages.writable(slot)
 	r.store(d.with(server, max(used, d.used())))
-	t.unlink(o)
+	t.unlink(slot, o)
 	t.pushNewest(slot)
 }
 
@@ -254,7 +268,7 @@ func (t *Table) put(slot uint32, k key, h uint32, d data) {
 // remove clears a slot.
 func (t *Table) remove(slot uint32) {
 	r, o := t.pages.writable(slot)
-	t.unlink(o)
+	t.unlink(slot, o)
 	h := t.index.hash(r.key())
 	done := t.index.beginWrite(h)
 	t.index.incomingLink(t, h, slot).store(r.chain.load())
@@ -290,7 +304,8 @@ func (t *Table) pushOldest(slot uint32) {
 	t.oldest = linkTo(slot)
 }
 
-func (t *Table) unlink(o *lruLinks) {
+func (t *Table) unlink(slot uint32, o *lruLinks) {
+	t.expired.leave(slot, o.older)
 	if o.newer != 0 {
 		t.lruLinksOf(o.newer.slot()).older = o.older
 	} else {

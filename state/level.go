@@ -30,6 +30,7 @@ import (
 // Level 6 adds server numbers that differ from their slots, IfVacant, Rebalance and revisions.
 // It also adds health_fast_interval, a server's health_port, partial names in routes, the body of
 // `respond` and $client_cert.
+// Expired clients keep their slots for View.MaxVisitLag.
 type Level uint32
 
 // SetLevel raises the level; a lower one changes nothing. The proposer must make sure that all

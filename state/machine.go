@@ -83,7 +83,9 @@ func (m *Machine) Apply(c Command) Result {
 	}
 	for _, s := range d.view.Services {
 		s.clients.expire(d.view.Time, s.Tracking)
+		s.clients.retention = uint32(d.view.MaxVisitLag() / 1000)
 		s.clients.removeExpired(expireCommand)
+		s.clients.countExpired()
 	}
 	for _, e := range d.effects {
 		e.do(d.view.Time, m.Yield)
@@ -193,6 +195,7 @@ func (e effect) do(now Time, rest func()) {
 			e.table.visit(v, now)
 		}
 	}
+	e.table.publishOldest()
 }
 
 // visitsAtOnce take about 15 microseconds.

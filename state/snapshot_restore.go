@@ -38,6 +38,9 @@ func readSnapshot(r io.Reader) (*View, error) {
 	if err := s.end(); err != nil {
 		return nil, err
 	}
+	for _, service := range s.draft.view.Services {
+		service.clients.countExpired()
+	}
 	return &s.draft.view, br.end()
 }
 

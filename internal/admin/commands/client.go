@@ -238,26 +238,3 @@ func yesNo(b bool) string {
 	}
 	return "no"
 }
-
-// recentSpan is how many seconds `recent` looks back by default.
-const recentSpan = 300
-
-func (h *Handler) recent(_ context.Context, r request) error {
-	span := recentSpan
-	if len(r.Args) > 0 {
-		span = r.Args[0].Int
-	}
-	since := h.Clock.At(time.Now()) - state.Time(span)*1000
-	list := func(service, suffix string) {
-		for c := range h.Proxy.Clients(service) {
-			if c.Used >= since {
-				fmt.Fprintf(r.w, "%s connects %d sx %d rx %d%s\n", clientText(c.Client), c.Connects, c.Sent, c.Received, suffix)
-			}
-		}
-	}
-	list(r.Service, "")
-	for _, s := range r.insteadOfDefault(h.State.View()) {
-		list(s.Name, " service "+s.Name)
-	}
-	return nil
-}

@@ -79,7 +79,7 @@ func (h *Handler) clusterStatus() *clusterStatus {
 	s := &clusterStatus{Now: time.Now(), NodeStatus: h.node.Status(), Services: len(v.Services), KnowsSettings: self.Role.KnowsSettings(), Fallback: self.Fallback, Anycast: self.Anycast}
 	s.anycast, s.unmet, s.impaired = len(h.Local().Anycast) > 0, self.Readiness.UnmetByFault(), self.Impaired.Text
 	for _, service := range v.Services {
-		s.Clients += service.Clients().Len()
+		s.Clients += service.Clients().Known()
 	}
 	if self.VIP {
 		s.Address = h.vipStatus(&self)

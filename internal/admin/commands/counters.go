@@ -65,7 +65,6 @@ func requestMetrics(s proxy.HTTPStats, m metrics.Sink) {
 func (h *Handler) serviceMetrics(v *state.Service, m metrics.Sink) {
 	m = h.withCarried(v.Name+"/", m)
 	s := h.Proxy.Stats(v.Name)
-	table := v.Clients()
 
 	m.Counter("accepted", s.Accepted, "Connections and UDP flows accepted.")
 	m.Gauge("connections", s.Used-s.Foreign, "Open connections and UDP flows.")
@@ -113,8 +112,8 @@ func (h *Handler) serviceMetrics(v *state.Service, m metrics.Sink) {
 	}
 	h.directMetrics(v.Name, m)
 	m.Counter("accept_pauses", s.AcceptPauses, "Times that accepting was paused for lack of file descriptors or memory.")
-	m.Gauge("clients", table.Len(), "Remembered clients.")
-	m.Gauge("clients_max", table.Max(), "Maximum number of remembered clients (clients_max).")
+	m.Gauge("clients", h.Proxy.ClientCount(v), "Remembered clients.")
+	m.Gauge("clients_max", v.Clients().Max(), "Maximum number of remembered clients (clients_max).")
 	m.Gauge("clients_recent", s.Recent, "Assignments of clients to servers that are not stored yet.")
 	m(metrics.Figure{
 		Name: "clients_recent_ms", Value: s.RecentAge.Milliseconds(), Kind: metrics.Gauge, Help: "Age of the oldest assignment of a client to a server that is not stored yet.",

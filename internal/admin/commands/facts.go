@@ -157,7 +157,7 @@ func (h *Handler) serviceFacts(s *state.Service) facts.Service {
 	f := facts.Service{
 		Name: s.Name, Listen: h.listenText(s), Protocol: protocolName(s), State: serviceState(&figures), Serverless: s.Serverless(),
 		Connections: figures.Used, Limit: figures.Limit, Waiting: figures.Waiting, Queued: figures.Queued, QueuePlaces: s.Queue.Places,
-		Clients: s.Clients().Len(), Accepted: figures.Accepted, Refused: map[string]uint64{}, Servers: []facts.Server{},
+		Clients: h.Proxy.ClientCount(s), Accepted: figures.Accepted, Refused: map[string]uint64{}, Servers: []facts.Server{},
 	}
 	f.Survival = h.serviceSurvival(s)
 	f.Certificates = h.certificateFacts(h.State.View(), s)

@@ -94,6 +94,8 @@ func (h *Handler) AnswerNode(ctx context.Context, what string) ([]byte, error) {
 		return json.Marshal(h.history.History().Tail(2 * copySteps))
 	case strings.HasPrefix(what, doctor.Question):
 		return h.doctor.Answer(ctx, what)
+	case strings.HasPrefix(what, askServed):
+		return h.answerServed(what[len(askServed):])
 	case what == askFile:
 		return h.FileSettings(ctx, nil)
 	}

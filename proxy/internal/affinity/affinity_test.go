@@ -538,7 +538,7 @@ func TestUsesAreRecordedAfterTheClockWasSetBack(t *testing.T) {
 		b.machine.Apply(state.Command{Time: now + 3_600_000, Ops: []state.Op{
 			state.Visits{Service: at.id, Clients: []state.Visit{{Client: first, Server: 1}, {Client: second, Server: 1}}},
 		}})
-		at.table.Store(b.machine.View().Service("").Clients())
+		at.Configure(b.machine.View(), b.machine.View().Service(""))
 		b.batches = nil
 		at.Record(first, now)
 		at.SetServer(first, 1, ByTurn, now)

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"pen/proxy/internal/balance"
+	"pen/state"
 )
 
 // clientCounters is what this node counts about a client.
@@ -28,20 +29,23 @@ func (c *clientCounters) add(d clientCounters) {
 // clientCounterTable holds the counters of the clients in the replicated table, by slot. The
 // counters are local to this node. A slot can pass to another client without notice, so each set
 // carries its client's fingerprint and counts as empty for any other client. The table grows with
-// the slots in use, by 40 bytes per client.
+// the slots in use, by 48 bytes per client.
 type clientCounterTable [shards]counterShard
 
 // counterShard has the slots with one remainder. Its lock may be taken under that of an overlay's shard.
 type counterShard struct {
 	_      cacheLine
-	mu     sync.Mutex // guards chunks and what is in them
+	mu     sync.Mutex // guards the rest
 	chunks []*[counterChunk]slotCounters
+
+	deferred map[netip.Addr]state.Time // see deferred.go
 }
 
 const counterChunk = 32
 
 type slotCounters struct {
-	owner uint64 // fingerprint of the client; 0: nobody
+	owner uint64     // fingerprint of the client; 0: nobody
+	saved state.Time // the time that this node has last put into the client's entry
 	clientCounters
 }
 

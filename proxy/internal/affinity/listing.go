@@ -25,9 +25,9 @@ type Client struct {
 func (at *Table) All(now state.Time) iter.Seq[Client] {
 	return func(yield func(Client) bool) {
 		recent, order := at.snapshot()
-		tracking := int(at.tracking.Load())
-		for e := range at.table.Load().All() {
-			c := Client{Slot: e.Slot, Client: e.Client, Server: e.Server, Used: e.Used}
+		tracking := at.config.Load().Tracking
+		for e := range at.config.Load().table.All() {
+			c := Client{Slot: e.Slot, Client: e.Client, Server: e.Server, Used: at.lastUse(e)}
 			r, changed := recent[e.Client]
 			if changed {
 				c.Server, c.Used = r.server, r.used
@@ -77,12 +77,12 @@ func (at *Table) Find(client netip.Addr, now state.Time) (c Client, known bool) 
 	var t clientCounters
 	e, there := at.lookup(client, now)
 	if there {
-		c.Slot, c.Server, c.Used = e.Slot, e.Server, e.Used
+		c.Slot, c.Server, c.Used = e.Slot, e.Server, at.lastUse(e)
 		if !recent || !n.fresh {
 			t = at.counters.get(e.Slot, fingerprint(client))
 		}
 	}
-	if recent = recent && !expired(n.used, now, int(at.tracking.Load())); recent {
+	if recent = recent && !expired(n.used, now, at.config.Load().Tracking); recent {
 		c.Server, c.Used = n.server, n.used
 		t.add(n.counters)
 	}

@@ -42,19 +42,36 @@ func (at *Table) Run(ctx context.Context) {
 			pause = batchPauseFor(n)
 		}
 		if pause == 0 {
-			select {
-			case <-at.wake:
-				pause = batchPause
-				if wait.Sleep(ctx, batchGather) {
-					continue
-				}
-			case <-ctx.Done():
+			pause = batchPause
+			if at.awaitChange(ctx) && wait.Sleep(ctx, batchGather) {
+				continue
 			}
 		} else if wait.Sleep(ctx, pause-time.Since(begun)) {
 			continue
 		}
 		at.flushRemaining(ctx)
 		return
+	}
+}
+
+// awaitChange waits until there is something to propose. It returns false when ctx has ended.
+func (at *Table) awaitChange(ctx context.Context) bool {
+	var due <-chan time.Time
+	for {
+		if due == nil && at.deferred.Load() > 0 {
+			due = time.After(at.config.Load().lag.delay())
+		}
+		select {
+		case <-at.wake:
+		case <-due:
+			at.deferredDue.Store(true)
+			return true
+		case <-ctx.Done():
+			return false
+		}
+		if at.overlay.size.Load() > 0 || at.deferredDue.Load() {
+			return true
+		}
 	}
 }
 
@@ -72,6 +89,7 @@ func batchPauseFor(n int) time.Duration {
 func (at *Table) flushRemaining(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastTimeout)
 	defer cancel()
+	at.deferredDue.Store(true)
 	for {
 		n, err := at.flushBatch(ctx)
 		if err != nil {
@@ -91,32 +109,48 @@ func (at *Table) flushBatch(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	defer at.flushing.Unlock()
-	now := at.Clock.At(time.Now())
+	cfg, now := at.config.Load(), at.Clock.At(time.Now())
 	batch, visits := at.collect(now)
-	if len(batch) == 0 {
+	due := at.deferredDue.Swap(false)
+	if len(batch) == 0 && !due {
+		return 0, nil
+	}
+	// Deferred visits come first, so that the new clients evict none of theirs.
+	deferred, earlier := at.collectDeferred(cfg, now)
+	size := len(batch) + len(deferred)
+	if size == 0 {
 		return 0, nil
 	}
 	at.logOverflow()
-	limited, cancel := context.WithTimeout(ctx, batchTimeout)
-	defer cancel()
-	r, err := at.propose(limited, state.Command{
-		Time: now, Ops: []state.Op{state.Visits{Service: at.id, Clients: visits}},
-	})
+	r, err := at.save(ctx, cfg, slices.Insert(visits, 0, earlier...), now)
 	if err != nil && r.Err == nil {
 		at.failures.Add(1)
 		at.requeue(batch)
+		at.deferredDue.Store(true)
 		if ctx.Err() == nil {
 			at.logFailure(err)
 		}
-		return len(batch), err
+		return size, err
 	}
 	at.logFailure(nil)
 	if r.Err != nil { // a retry would be refused too
-		at.refused.Add(uint64(len(batch)))
-		at.log.Warn("client affinity not saved", "service", at.service, "clients", len(batch), "err", r.Err)
+		at.refused.Add(uint64(size))
+		at.log.Warn("client affinity not saved", "service", at.service, "clients", size, "err", r.Err)
 	}
-	at.commit(batch)
-	return len(batch), nil
+	at.commitDeferred(deferred)
+	at.commit(batch, cfg)
+	return size, nil
+}
+
+// save puts visits into the table of cfg. The caller holds flushing.
+func (at *Table) save(ctx context.Context, cfg *tableConfig, visits []state.Visit, now state.Time) (state.Result, error) {
+	if cfg.isLocal() {
+		cfg.local.Record(cfg.Service, visits, now)
+		return state.Result{}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, batchTimeout)
+	defer cancel()
+	return at.propose(ctx, state.Command{Time: now, Ops: []state.Op{state.Visits{Service: at.id, Clients: visits}}})
 }
 
 // logFailure logs the first failed proposal, and the first successful one after it. The caller
@@ -141,15 +175,18 @@ func (at *Table) logOverflow() {
 	}
 }
 
-// Flush saves the clients that are in the overlay now. It does not wait for those that arrive
-// meanwhile.
+// Flush saves the clients that are in the overlay now, and the deferred visits. It does not wait for
+// those that arrive meanwhile.
 func (at *Table) Flush(ctx context.Context) error {
-	for left := int(at.overlay.size.Load()); left > 0; {
-		n, err := at.flushBatch(ctx)
-		if n == 0 || err != nil {
+	left := at.overlay.size.Load()
+	if at.deferred.Load() > 0 {
+		at.deferredDue.Store(true)
+		left = max(left, 1)
+	}
+	for until := at.sent.Load() + left; left > 0; left = min(until-at.sent.Load(), at.overlay.size.Load()) {
+		if n, err := at.flushBatch(ctx); n == 0 || err != nil {
 			return err
 		}
-		left -= n
 	}
 	return nil
 }
@@ -202,14 +239,21 @@ func (at *Table) requeue(batch []visit) {
 
 // commit finishes a batch that was applied: entries that have not changed since leave the overlay,
 // and their counters move to the slots.
-func (at *Table) commit(batch []visit) {
-	table, now := at.table.Load(), at.Clock.At(time.Now())
-	for i := range batch {
-		at.commitOne(batch[i].client, table, now)
+func (at *Table) commit(batch []visit, savedWith *tableConfig) {
+	at.switching.Lock()
+	defer at.switching.Unlock()
+	cfg, now := at.config.Load(), at.Clock.At(time.Now())
+	if cfg.local != savedWith.local {
+		at.requeue(batch)
+		return
 	}
+	for i := range batch {
+		at.commitOne(batch[i].client, batch[i].used, cfg.table, now)
+	}
+	at.sent.Add(int64(len(batch)))
 }
 
-func (at *Table) commitOne(client netip.Addr, table *state.Table, now state.Time) {
+func (at *Table) commitOne(client netip.Addr, used state.Time, table *state.Table, now state.Time) {
 	owner := fingerprint(client)
 	e, ok := table.Lookup(client)
 	s := at.overlay.lock(owner)
@@ -218,6 +262,9 @@ func (at *Table) commitOne(client netip.Addr, table *state.Table, now state.Time
 	if ok {
 		at.counters.add(e.Slot, owner, n.counters, n.fresh)
 		n.counters, n.fresh = clientCounters{}, false
+		if recent(used, now) { // after a delay, another node may have deferred a later visit
+			at.noteSaved(e, used)
+		}
 	}
 	n.inBatch = false
 	if n.changed {

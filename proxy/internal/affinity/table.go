@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,7 +26,9 @@ const (
 
 // Table maps clients to servers. It consists of the replicated table and an overlay with this
 // node's recent decisions. The data plane reads and writes it without waiting for the cluster; Run
-// flushes the overlay into the table. An entry leaves the overlay once the table has it.
+// flushes the overlay into the table. An entry leaves the overlay once the table has it. Visits that
+// change only a time bypass the overlay (deferred.go), and a table that no selection reads is not
+// replicated (local.go).
 //
 // The overlay is bounded. When it is full, a client is served but not recorded, and is counted as
 // overflow.
@@ -40,21 +43,34 @@ type Table struct {
 	log      *slog.Logger
 	propose  func(context.Context, state.Command) (state.Result, error)
 	limit    int // overlayMax, less in tests
-	table    atomic.Pointer[state.Table]
-	tracking atomic.Int64 // seconds after which a client is forgotten; <= 0: never
+	config   atomic.Pointer[tableConfig]
 	counters clientCounterTable
 	wake     wait.Signal
+
+	deferred    atomic.Int64 // visits that wait in the shards of counters
+	deferredDue atomic.Bool  // they wait for no other change
 
 	flushing       wait.Mutex // held while a batch is under way; guards what follows
 	failing        bool       // the last proposal failed, and the log says so
 	loggedOverflow uint64     // overflow count at the last log message
 	overflowLogged time.Time  // time of that message
 
+	switching sync.Mutex // keeps entries in the overlay while they are carried over to another table
+
+	sent     atomic.Int64  // entries of the overlay that were saved
 	overflow atomic.Uint64 // visits that were not recorded
 	failures atomic.Uint64 // proposals that failed, each of which is tried again
 	refused  atomic.Uint64 // clients of batches that the state refused
 
 	overlay overlay
+}
+
+// tableConfig is what a Table takes from a view. It is immutable.
+type tableConfig struct {
+	*state.Service
+	table *state.Table     // the replicated one, or that of local
+	local state.LocalTable // zero while the table is replicated
+	lag   lagLimits
 }
 
 // New returns the table of a service. It starts nothing, see Run.
@@ -63,14 +79,30 @@ func New(log *slog.Logger, propose func(context.Context, state.Command) (state.R
 		service: sv.Name, id: sv.ID, log: log, propose: propose, limit: overlayMax,
 		wake: wait.NewSignal(), flushing: wait.NewMutex(),
 	}
-	at.Configure(sv)
+	at.config.Store(&tableConfig{Service: sv, table: sv.Clients()})
 	return at
 }
 
-// Configure takes over the table and the tracking time of sv.
-func (at *Table) Configure(sv *state.Service) {
-	at.table.Store(sv.Clients())
-	at.tracking.Store(int64(sv.Tracking))
+// Configure applies sv, a service of view. Calls must not overlap.
+func (at *Table) Configure(view *state.View, sv *state.Service) {
+	old, now := at.config.Load(), at.Clock.At(time.Now())
+	cfg := &tableConfig{Service: sv, table: sv.Clients(), lag: old.lag.next(view, sv, now)}
+	if !needsReplication(view, sv) {
+		if cfg.local = old.local; !old.isLocal() {
+			cfg.local = state.NewLocalTable()
+		}
+		cfg.table, cfg.lag = cfg.local.Table, lagLimits{}
+	}
+	if cfg.isLocal() != old.isLocal() {
+		at.switching.Lock()
+		defer at.switching.Unlock()
+		at.carryOver(cfg, now)
+	}
+	at.config.Store(cfg)
+	if cfg.Tracking != old.Tracking {
+		at.deferredDue.Store(true)
+	}
+	at.wake.Send()
 }
 
 // expired reports whether a client last seen at used is forgotten by now.
@@ -100,7 +132,7 @@ func (at *Table) Record(client netip.Addr, now state.Time) (server, slot int) {
 		server, slot = e.Server, e.Slot
 		at.counters.add(slot, owner, one, false)
 		one = clientCounters{}
-		if recent(e.Used, now) {
+		if recent(e.Used, now) || at.deferVisit(e, now) {
 			return server, slot
 		}
 	}
@@ -131,7 +163,7 @@ func (at *Table) ServerOf(client netip.Addr, now state.Time) int {
 	s := at.overlay.lock(fingerprint(client))
 	defer s.mu.Unlock()
 	if n := s.find(client); n != nil {
-		if !expired(n.used, now, int(at.tracking.Load())) {
+		if !expired(n.used, now, at.config.Load().Tracking) {
 			return n.server
 		}
 	} else if e, ok := at.lookup(client, now); ok {
@@ -152,22 +184,25 @@ func (at *Table) CountTraffic(client netip.Addr, slot int, sent, received uint64
 	defer s.mu.Unlock()
 	if n := s.find(client); n != nil && n.fresh {
 		n.counters.add(d)
-	} else if e, ok := at.table.Load().Lookup(client); ok {
+	} else if e, ok := at.config.Load().table.Lookup(client); ok {
 		at.counters.add(e.Slot, owner, d, false)
 	}
 }
 
 // Slot returns the client's slot in the table, or -1.
 func (at *Table) Slot(client netip.Addr) int {
-	if e, ok := at.table.Load().Lookup(client); ok {
+	if e, ok := at.config.Load().table.Lookup(client); ok {
 		return e.Slot
 	}
 	return -1
 }
 
 // Pending returns how many clients have changes that are not in the table yet, and the age of the
-// oldest change.
+// oldest change. Deferred visits do not count, and neither does anything in a local table.
 func (at *Table) Pending(now state.Time) (size int, age time.Duration) {
+	if at.config.Load().isLocal() {
+		return 0, 0
+	}
 	oldest := now
 	at.overlay.each(func(n *overlayEntry) {
 		size++
@@ -187,16 +222,18 @@ func (at *Table) snapshot() (map[netip.Addr]overlayEntry, []netip.Addr) {
 	return all, order
 }
 
-// lookup queries the replicated table. Expiry is checked against now, because the table's own time
-// does not advance while no client comes.
+// lookup queries the table. Expiry is checked against now, because the table's own time does not
+// advance while no client comes. The entry's time is the table's, without a deferred visit.
 func (at *Table) lookup(client netip.Addr, now state.Time) (state.Entry, bool) {
-	e, ok := at.table.Load().Lookup(client)
-	return e, ok && !expired(e.Used, now, int(at.tracking.Load()))
+	cfg := at.config.Load()
+	alive := func(used state.Time) bool { return used >= cfg.table.Horizon() && !expired(used, now, cfg.Tracking) }
+	e, ok := cfg.table.LookupRetained(client)
+	return e, ok && (alive(e.Used) || alive(at.latestPossibleUse(cfg, e)))
 }
 
 // reuse notes another use of entry n of shard s. The caller holds its lock, as for all below.
 func (at *Table) reuse(s *shard, n *overlayEntry, now state.Time, d clientCounters) (server int) {
-	if expired(n.used, now, int(at.tracking.Load())) {
+	if expired(n.used, now, at.config.Load().Tracking) {
 		n.server, n.serverKnown, n.fresh, n.counters = state.None, false, true, clientCounters{connects: 1}
 		at.touch(s, n, now)
 		n.firstSerial = n.serial

@@ -11,6 +11,9 @@ import (
 // It examines only the newest entries of the overlay, up to most, because those clients return
 // first. left is the number of entries not examined.
 func (at *Table) Unreplicated(now state.Time, most int) (visits []state.Visit, left int) {
+	if at.config.Load().isLocal() {
+		return nil, 0
+	}
 	newest, looked := at.overlay.end(true, max(most, 0), func(*overlayEntry) {})
 	for _, v := range slices.Backward(newest[:looked]) {
 		if !v.serverKnown && v.server != state.None {
@@ -29,7 +32,7 @@ func (at *Table) Adopt(visits []state.Visit, sentAt, now state.Time) {
 			continue
 		}
 		used := min(sentAt-state.Time(v.Ago)*1000, now)
-		if !expired(used, now, int(at.tracking.Load())) {
+		if !expired(used, now, at.config.Load().Tracking) {
 			at.adopt(v.Client, v.Server, used, now)
 		}
 	}
@@ -42,7 +45,7 @@ func (at *Table) adopt(client netip.Addr, server int, used, now state.Time) {
 	switch n := s.find(client); {
 	case n != nil && n.used <= used:
 		at.updateServer(s, n, server, used)
-	case n == nil && (!ok || e.Used/1000 <= used/1000):
+	case n == nil && (!ok || at.lastUse(e)/1000 <= used/1000):
 		at.add(s, overlayEntry{client: client, used: used, server: server, fresh: !ok}, now)
 	}
 }

@@ -179,7 +179,7 @@ func (s *Service) Run(ctx context.Context) {
 // overlap. Established connections are unaffected.
 func (s *Service) Configure(view *state.View, sv *state.Service, l *acl.Lists) {
 	old := s.config.Load()
-	s.affinity.Configure(sv)
+	s.affinity.Configure(view, sv)
 	cfg := &serviceConfig{Service: sv, acls: l, algorithm: balance.MethodOf(&sv.Settings), equalWeights: true, check: configureCheck(s.log, sv), verdicts: &s.verdicts}
 	cfg.retriesFailed = s.retrier != nil && sv.Engine() == state.EngineStreams && (!sv.Transparent || sv.Source.IsValid()) && sv.Health.Check != "none"
 	cfg.checksRole = cfg.check != nil && cfg.check.ChecksRole()

@@ -1,0 +1,49 @@
+package affinity
+
+import (
+	"cmp"
+	"slices"
+
+	"pen/state"
+)
+
+// A service that chooses a server for each connection still lists its clients. It keeps them in a
+// table of this process, which costs no write.
+
+// needsReplication reports whether another node may read the table of sv: to choose a server, or
+// because it is too old to ask this node for its clients.
+func needsReplication(view *state.View, sv *state.Service) bool {
+	follows := func(other *state.Service) bool { return other.Follow == sv.Name && other.RemembersClients() }
+	return sv.RemembersClients() || view.MaxVisitLag() == 0 || slices.ContainsFunc(view.Services, follows)
+}
+
+func (cfg *tableConfig) isLocal() bool { return cfg.local.Table != nil }
+
+// LocalLen returns the number of clients in the table, and whether that table is a local one.
+func (at *Table) LocalLen() (clients int, local bool) {
+	cfg := at.config.Load()
+	return cfg.table.Len(), cfg.isLocal()
+}
+
+// carryOver puts the clients that this node has served into the overlay, from where they reach the
+// table of next with their servers and counters. It leaves half of the overlay to new clients, and
+// prefers the latest ones.
+func (at *Table) carryOver(next *tableConfig, now state.Time) {
+	var served []Client
+	for c := range at.All(now) {
+		if e, ok := next.table.Lookup(c.Client); c.Connects > 0 && (!ok || e.Used <= c.Used) {
+			served = append(served, c)
+		}
+	}
+	slices.SortStableFunc(served, func(a, b Client) int { return cmp.Compare(a.Used, b.Used) })
+	for _, c := range served[max(0, len(served)-at.limit/2):] {
+		counters := clientCounters{c.Connects, c.Sent, c.Received, c.Choice}
+		s := at.overlay.lock(fingerprint(c.Client))
+		if n := s.find(c.Client); n != nil {
+			n.counters, n.serverKnown, n.fresh = counters, false, true
+		} else {
+			at.add(s, overlayEntry{client: c.Client, used: c.Used, server: c.Server, counters: counters, fresh: true}, now)
+		}
+		s.mu.Unlock()
+	}
+}

@@ -1,0 +1,71 @@
+package state
+
+import "sync/atomic"
+
+// MaxVisitLag returns by how much a client's last visit may be later than its table says, because
+// the node that saw the visit has not proposed it yet. A table retains an expired client for that
+// long, and a visit with KeepServer revives it. Before level 6 there is no such allowance.
+func (v *View) MaxVisitLag() Time {
+	if v.Level() < 6 {
+		return 0
+	}
+	return 10 * 60 * 1000
+}
+
+func (t *Table) retains(d data) bool {
+	return uint64(d.used())+uint64(t.retention) >= uint64(t.horizon.Load())
+}
+
+// NearEviction reports whether the table is nearly full, and e is at least half as old as the client
+// that would make room next. It is an estimate, and may differ between nodes.
+func (t *Table) NearEviction(e Entry, now Time) bool {
+	return t.Len() >= t.Max()-t.Max()/8 && 2*(now-e.Used) >= now-Time(t.lruUsed.Load())*1000
+}
+
+func (t *Table) publishOldest() {
+	if t.oldest != 0 {
+		t.lruUsed.Store(t.pages.at(t.oldest.slot()).load().used())
+	}
+}
+
+// Known returns Len without the expired clients that are only retained. It is for reports: after a
+// mass expiry it takes some commands to catch up.
+func (t *Table) Known() int { return max(0, t.Len()-int(t.expired.count.Load())) }
+
+// expiredRun is the expired clients at the old end of the LRU list. It is derived, and not stored.
+type expiredRun struct {
+	count  atomic.Int64
+	newest link
+	has    []bool // by slot
+}
+
+// countExpired extends the run.
+func (t *Table) countExpired() {
+	const atOnce = 16 << 10
+	run, at := &t.expired, t.oldest
+	if run.newest != 0 {
+		_, links := t.pages.read(run.newest.slot())
+		at = links.newer
+	}
+	for n := 0; at != 0 && n < atOnce; n++ {
+		r, links := t.pages.read(at.slot())
+		if r.load().used() >= t.horizon.Load() {
+			return
+		}
+		run.has = append(run.has, make([]bool, max(0, int(at.slot())+1-len(run.has)))...)
+		run.has[at.slot()], run.newest = true, at
+		run.count.Add(1)
+		at = links.newer
+	}
+}
+
+// leave is called for each slot that leaves its place in the list.
+func (run *expiredRun) leave(slot uint32, older link) {
+	if int(slot) < len(run.has) && run.has[slot] {
+		run.has[slot] = false
+		run.count.Add(-1)
+		if run.newest == linkTo(slot) {
+			run.newest = older
+		}
+	}
+}

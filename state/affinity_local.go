@@ -1,0 +1,14 @@
+package state
+
+// LocalTable is an affinity table that is no part of the state: it is neither stored nor replicated.
+type LocalTable struct{ *Table }
+
+// NewLocalTable returns an empty table.
+func NewLocalTable() LocalTable { return LocalTable{newTable(1)} }
+
+// Record applies visits as a Machine would to the table of s. Calls must not overlap.
+func (t LocalTable) Record(s *Service, visits []Visit, now Time) {
+	t.expire(now, s.Tracking)
+	t.removeExpired(expireCommand)
+	effect{table: t.Table, max: s.ClientsMax, visits: visits, servers: len(s.Servers)}.do(now, nil)
+}

@@ -1,0 +1,29 @@
+//go:build linux
+
+package cluster
+
+import (
+	"strings"
+	"testing"
+
+	"pen/test/lab"
+	"pen/test/rig"
+)
+
+func TestEveryNodeReportsClientsThatAreNotReplicated(t *testing.T) {
+	s := begin(t, "roundrobin")
+	s.level(t, rig.NewestLevel)
+	served := s.servers(t)
+	for _, n := range s.Nodes {
+		var recent, one string
+		if !rig.Eventually(rig.Patience, func() bool {
+			s.servers(t) // a busy machine may have moved the address
+			recent, one = s.ask(t, n, "recent"), s.ask(t, n, "client", lab.ClientAddr(0).String())
+			return strings.Count(recent, " connects ") >= len(served) && strings.Contains(one, " known yes ")
+		}) {
+			t.Errorf("%s lacks some of %d clients:\n%s%s", n.Name, len(served), recent, one)
+		}
+		matches(t, "recent", recent, `^(\S+ connects \d+ sx \d+ rx \d+\n?)+$`)
+		matches(t, "cluster", s.ask(t, n, "cluster"), `(?m)^clients 0\b`)
+	}
+}
