@@ -40,6 +40,7 @@ func TestDiskStalls(t *testing.T) {
 	t.Cleanup(func() { time.Sleep(time.Until(began.Add(stall + time.Second))) }) // nothing frozen is left behind
 	must(t, old.Stall(stall))
 	frozen := time.Now()
+	s.visit(t, clients+1) // a new client needs the disk; the returning ones do not
 	if !rig.Eventually(8*time.Second, func() bool { return s.holder(t) != old }) {
 		t.Fatalf("%s still holds the address: %s", old.Name, s.ask(t, old, "cluster"))
 	}
