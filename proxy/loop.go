@@ -90,6 +90,7 @@ const (
 	wakeupEvent     = -1
 	listenerEvent   = -2
 	serverConnEvent = -3
+	dnsSocketEvent  = -4
 )
 
 // maxEvents is how many events a turn takes.
@@ -250,6 +251,9 @@ func (l *loop) dispatch(token sock.Token, events sock.Events) {
 		if s := l.serverConns[token.ID]; s != nil {
 			l.handleServerConnEvent(s, events)
 		}
+		return
+	case dnsSocketEvent:
+		l.handleDNSSocketEvent(sock.FD(token.ID))
 		return
 	case listenerEvent:
 		// Accept last: the client's previous connection may close in this same turn and free the

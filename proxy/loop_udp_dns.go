@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"net/netip"
+	"slices"
 	"syscall"
 
 	"pen/proxy/internal/sock"
@@ -56,7 +57,7 @@ const (
 )
 
 // spareSockets are the sockets of finished DNS flows, for IPv4 and IPv6. They have neither a peer
-// nor a port, and each counts in the file budget.
+// nor a port, but stay in the poller and count in the file budget.
 type spareSockets [2][]sock.FD
 
 func (s *spareSockets) towards(server netip.AddrPort) *[]sock.FD {
@@ -72,11 +73,9 @@ func (l *loop) keepSocket(c *conn) {
 	if len(*spares) >= maxSpareSockets || l.engine.filesLeft() < plentyOfFiles || sock.Disconnect(u.fd) != 0 {
 		return
 	}
-	l.poller.Remove(u.fd)
 	l.engine.forceFiles(filesPerFlow)
 	*spares = append(*spares, u.fd)
 	u.fd = -1
-	u.gen++
 }
 
 // reuseSocket connects a spare socket to the server from a new random port; -1: there is none.
@@ -94,6 +93,22 @@ func (l *loop) reuseSocket(server netip.AddrPort) sock.FD {
 		return -1
 	}
 	return fd
+}
+
+// handleDNSSocketEvent handles input on a reusable socket. In a spare one it is left over from the
+// last flow, and the socket is closed.
+func (l *loop) handleDNSSocketEvent(fd sock.FD) {
+	if c := l.conns.at(l.flows.lastUser[fd]); c.phase == phaseFlow && c.half[serverSide].fd == fd {
+		l.relayReplies(c)
+		return
+	}
+	for family, spares := range l.flows.spares {
+		if i := slices.Index(spares, fd); i >= 0 {
+			l.flows.spares[family] = slices.Delete(spares, i, i+1)
+			sock.Close(fd)
+			l.engine.releaseFiles(filesPerFlow)
+		}
+	}
 }
 
 func (l *loop) closeSpareSockets() {

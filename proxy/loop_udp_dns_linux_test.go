@@ -39,6 +39,11 @@ func newDNS(t *testing.T, at string) (*testProxy, nameServer) {
 func (n nameServer) gets(c caller, query string) netip.AddrPort {
 	n.t.Helper()
 	c.say(query)
+	return n.awaits(query)
+}
+
+func (n nameServer) awaits(query string) netip.AddrPort {
+	n.t.Helper()
 	buf := make([]byte, 512)
 	n.conn.SetReadDeadline(time.Now().Add(5 * time.Second))
 	size, from, err := n.conn.ReadFromUDPAddrPort(buf)
@@ -121,10 +126,15 @@ func TestDNSDuplicateDoesNotWaitForTheSocketsNextClient(t *testing.T) {
 	s, server := newDNS(t, loopback)
 	one, two, query := s.call(), s.call(), dnsMessage(1, "www")
 	from := server.gets(one, query)
-	s.engine.onAllLoops(func(*loop) { server.sends(from, query+"one", query+"one") })
+	s.engine.onAllLoops(func(*loop) { // all this arrives in one turn
+		server.sends(from, query+"one", query+"one")
+		two.say(query)
+	})
 	one.expect(query + "one")
-	server.sends(server.gets(two, query), query+"two")
+	from = server.awaits(query)
+	s.engine.onAllLoops(func(*loop) { server.sends(from, query+"two", query+"two") })
 	two.expect(query + "two")
+	eventually(t, "the socket with the duplicate is closed", func() bool { return s.engine.filesInUse() == 0 })
 }
 
 func TestDNSFlowKeepsItsQueriesInAHotUpgrade(t *testing.T) {

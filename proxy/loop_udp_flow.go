@@ -95,10 +95,14 @@ func (l *loop) connectFlow(c *conn) bool {
 		f.backend.Connecting(&c.selection, v, c.client, l.stateTime)
 		f.backend.FlowPlaced(v, l.stateTime)
 		c.server, c.half[serverSide].fd = v, fd
-		if fl := l.flows.at(c.index); !fl.dns {
+		fl := l.flows.at(c.index)
+		if !fl.dns {
 			l.enlargeBuffer(fl, fd, false)
 		}
-		if l.watchFlow(c) != 0 {
+		if fl.reusable {
+			l.flows.lastUser[fd] = c.index
+		}
+		if !fl.reused && l.watchFlow(c) != 0 {
 			f.noResources.Add(1)
 			l.setCause(c, NoResources)
 			return false
@@ -117,11 +121,12 @@ func (l *loop) newFlowSocket(c *conn, v *backend.Server) (fd sock.FD, err sock.E
 	if fd = -1; unbound {
 		fd = l.reuseSocket(v.Addr())
 	}
-	found := fd >= 0 || l.engine.fromLocalAddr(l.dialPlanFor(c, v, settings), l.now, func(source netip.Addr, port uint16) bool {
+	fl.reused = fd >= 0
+	found := fl.reused || l.engine.fromLocalAddr(l.dialPlanFor(c, v, settings), l.now, func(source netip.Addr, port uint16) bool {
 		fd, err = l.connectFrom(c, v, sock.Dial{To: v.Addr(), UDP: true}, source, port)
 		return err == syscall.EADDRINUSE
 	})
-	fl.reusable = unbound && settings == c.frontend.settings.Load() // connectFrom has read them again
+	fl.reusable = fl.reused || unbound && settings == c.frontend.settings.Load() // connectFrom has read them again
 	if !found {
 		return -1, syscall.EAGAIN // as connect says when no port is free
 	}
@@ -262,5 +267,9 @@ func (l *loop) endFlows(ln *listener) {
 
 // watchFlow adds the flow's server socket to epoll.
 func (l *loop) watchFlow(c *conn) sock.Errno {
-	return l.poller.Add(c.half[serverSide].fd, sock.Input, c.token(serverSide))
+	fd, token := c.half[serverSide].fd, c.token(serverSide)
+	if l.flows.at(c.index).reusable {
+		token = sock.Token{Owner: dnsSocketEvent, ID: int32(fd)}
+	}
+	return l.poller.Add(fd, sock.Input, token)
 }

@@ -38,6 +38,7 @@ type flow struct {
 
 	dns      bool // it began with `udp_dns`
 	reusable bool // and its socket is not bound to an address, see spareSockets
+	reused   bool // that socket was a spare, and so is in the poller already
 	queries  dnsmatch.Pending
 }
 
@@ -73,6 +74,7 @@ type flows struct {
 	parts    []*[chunkSize]flow
 	services map[*frontend]*serviceFlows
 	spares   spareSockets
+	lastUser map[sock.FD]int32 // the slab index of the last flow with each reusable socket
 }
 
 // at returns the flow at a slab index that is in use.
@@ -91,6 +93,7 @@ func (fs *flows) ofService(f *frontend) *serviceFlows { return fs.services[f] }
 func (fs *flows) add(index int32, f *frontend, key flowKey) *flow {
 	if fs.table == nil {
 		fs.table, fs.services = map[flowKey]int32{}, map[*frontend]*serviceFlows{}
+		fs.lastUser = map[sock.FD]int32{}
 	}
 	for int(index/chunkSize) >= len(fs.parts) {
 		fs.parts = append(fs.parts, nil)
