@@ -30,7 +30,7 @@ func drawSetup(r *rand.Rand) setup {
 	udp := setup{network: "udp", method: method, check: pick(r, "", "udp ping pong")}
 	tcp := setup{network: "tcp", method: method, check: pick(r, "", "tcp", "http /health")}
 	return pick(r, udp, udp, udp, tcp, tcp, tcp,
-		setup{network: "udp", method: "roundrobin", check: "dns www.example.com", idle: 5, dns: true},
+		setup{network: "udp", method: "roundrobin", check: "dns www.example.com", idle: 5, dns: *otherPen == ""}, // older releases lack udp_dns
 		setup{network: "tcp", method: "roundrobin", check: "http /health 200", patroni: true})
 }
 
