@@ -59,10 +59,18 @@ func (d *Draft) Add(service string, words ...string) error {
 	return nil
 }
 
+// Unresolved begins a line that makes a file invalid until the operator deletes it. It is not a
+// keyword, so that every release refuses it.
+const Unresolved = "UNRESOLVED"
+
 // Comment adds a comment line.
-func (d *Draft) Comment(service, text string) {
-	text = "# " + escapeControl(strings.ReplaceAll(text, "\n", " "))
-	text = textfmt.Truncate(text, MaxLine)
+func (d *Draft) Comment(service, text string) { d.addText(service, "# "+text) }
+
+// Block adds an Unresolved line.
+func (d *Draft) Block(service, text string) { d.addText(service, Unresolved+" "+text) }
+
+func (d *Draft) addText(service, text string) {
+	text = textfmt.Truncate(escapeControl(strings.ReplaceAll(text, "\n", " ")), MaxLine)
 	if service == "" {
 		d.head = append(d.head, text)
 		return

@@ -115,7 +115,7 @@ func (f *frontend) decideForAll(rules []*rule, q request) decision {
 		case !d.isRefusal():
 			for _, r := range withBackends(rules) {
 				if !r.refuses && r.applied && r.testsAny(ofSource) {
-					r.report(danger, "a route cannot depend on the client's address, so clients that went elsewhere now take the common route or are refused: give them a name or a port of their own")
+					r.report(blockingIf(d.back == nil && main.back != nil, danger), "a route cannot depend on the client's address, so clients that went elsewhere now take the common route or are refused: give them a name or a port of their own")
 				}
 			}
 		case f.reads && (d.answer != forbidden || main.isRefusal()):
@@ -124,10 +124,10 @@ func (f *frontend) decideForAll(rules []*rule, q request) decision {
 	}
 	switch {
 	case main.isRefusal() && f.reads:
-		main.outcome = outcome{answer: cmp.Or(main.answer, unavailable)}
+		main.outcome = outcome{answer: cmp.Or(main.answer, unavailable), headers: main.headers}
 	case main.back == nil && !f.reads:
 		if !main.isRefusal() {
-			main.by.report(danger, onlyListenerReads)
+			main.by.report(blocking, onlyListenerReads)
 		}
 		main.outcome = outcome{clients: f.where(func(int) bool { return false })}
 	default:

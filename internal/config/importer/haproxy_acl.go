@@ -107,15 +107,12 @@ func (p *proxy) readTest(s *statement, args []string) *test {
 		case flag == "-f" && len(args) > 1:
 			lines, ok := p.h.listFile(s, args[1])
 			if !ok {
-				if t.sample != ofSource {
-					return &test{}
-				}
-				lines = []string{"0.0.0.0"} // no client has it, and it shows where the addresses belong
+				return &test{}
 			}
 			for _, line := range lines {
 				value := strings.TrimSpace(line)
 				if values = append(values, value); value != line && t.sample >= ofPath {
-					p.h.notes.add(danger, s.at, strconv.Quote(line), "this entry matches now, but its trailing blanks kept it from matching in haproxy: remove the entry or the blanks, and import again")
+					p.h.notes.add(blocking, s.at, strconv.Quote(line), "this entry matches now, but its trailing blanks kept it from matching in haproxy: remove the entry or the blanks, and import again")
 				}
 			}
 			args = args[1:]
@@ -186,10 +183,8 @@ func (t *test) addName(p pattern, method string) {
 			p.more = nil
 		}
 	}
-	p.routable = p.end && len(p.names()) > 0 && (p.start || name[0] == '.')
-	isDomain := strings.Contains(strings.Trim(name, "."), ".") && name[0] != '-' && isRoute(strings.Trim(name, "."))
-	if !p.routable && isDomain && (p.end || method == "dom") {
-		p.routable = true
+	p.routable = isRoute(p.name()) && !strings.ContainsAny(name, "/=")
+	if p.routeless = method == "dom" && !p.end && strings.Contains(strings.Trim(name, "."), "."); p.routeless {
 		t.inexact = "the routes match this domain and its subdomains, and haproxy also other names that contain it: add a `route` for each that matters"
 	}
 	t.patterns = append(t.patterns, p)
@@ -232,14 +227,6 @@ func (t *test) holds(q *request) (result truth) {
 		}
 	}
 	return result
-}
-
-// names reports whether the test spells out the name or the path of the request.
-func (t *test) names(q *request) bool {
-	text, present := t.subject(q)
-	return present == yes && slices.ContainsFunc(t.patterns, func(p pattern) bool {
-		return p.isIn(text) && (p.more == nil || len(p.text) > 1)
-	})
 }
 
 // predicate is the condition of a rule: all terms of one group have to hold.
@@ -297,10 +284,14 @@ func (p *proxy) readList(s *statement, name string) []*test {
 	return p.listTests[name]
 }
 
-// holds also reports whether a part of the condition that is in doubt names the request.
-func (c *predicate) holds(q *request) (result truth, named bool) {
+// uses reports whether a match of the test can make the condition hold, or, with against, fail.
+func (c *predicate) uses(t *test, against bool) bool {
+	return slices.ContainsFunc(slices.Concat(c.groups...), func(m term) bool { return (m.not != c.unless) == against && slices.Contains(m.tests, t) })
+}
+
+func (c *predicate) holds(q *request) (result truth) {
 	if c.groups == nil {
-		return yes, false
+		return yes
 	}
 	for _, group := range c.groups {
 		all := yes
@@ -311,10 +302,7 @@ func (c *predicate) holds(q *request) (result truth, named bool) {
 			}
 			all = min(all, one.negatedIf(term.not))
 		}
-		for _, term := range group {
-			named = named || all == maybe && slices.ContainsFunc(term.tests, func(t *test) bool { return t.names(q) })
-		}
 		result = max(result, all)
 	}
-	return result.negatedIf(c.unless), named
+	return result.negatedIf(c.unless)
 }

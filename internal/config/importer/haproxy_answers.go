@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 
 	"pen/internal/config"
@@ -20,28 +21,44 @@ func isLine(words ...string) bool { return new(config.Draft).Add("trial", words.
 // readResponse reads the arguments of return, and of the actions that refuse.
 func (r *rule) readResponse(action string, args []string) bool {
 	status := cmp.Or(map[string]string{"return": "200", "tarpit": "500"}[action], "403")
-	for i := 0; i < len(args) && action != "auth"; i++ {
-		switch option := args[i]; {
-		case (option == "status" || option == "deny_status") && i+1 < len(args) && isLine("respond", args[i+1]):
-			i++
-			status = args[i]
+	var body, headers string
+	for ; len(args) > 1 && action != "auth"; args = args[2:] {
+		switch option, value := args[0], args[1]; {
+		case (option == "status" || option == "deny_status") && isLine("respond", value):
+			status = value
 		case option == "content-type":
-			i++
-		case option != "default-errorfiles":
-			r.note(missing, "`respond` sends a status with pen's own text: add headers with `header response set`, or let a server send the page")
+			headers += "\nheader response set Content-Type " + strings.Join(strings.Fields(value), " ")
+		case option == "hdr" && len(args) > 2 && !strings.ContainsAny(value+args[2], "%$\n"):
+			headers, args = headers+"\nheader response add "+value+" "+args[2], args[1:]
+		case (option == "string" || option == "lf-string" && !strings.Contains(value, "%")) && isLine("respond", status, escapeText(value)):
+			body = " " + escapeText(value)
+		default:
+			r.note(missing, "`respond STATUS BODY` sends a short, fixed text: write it there, or let a server send the page")
 		}
 	}
-	r.answer, r.refuses = "respond "+status, action != "return" || status >= "400"
+	r.answer, r.refuses = "respond "+status+body+headers, action != "return" || status >= "400"
 	return true
+}
+
+// answer gives a service the lines of a decision's answer.
+func (s *service) answer(d decision) {
+	for text := range strings.Lines(d.answer) {
+		s.say(d.by.at, strings.Fields(text)...)
+	}
 }
 
 var (
 	sameURL   = regexp.MustCompile(`^https://%\[(req\.)?hdr\([Hh]ost\)\]\$path$`)
+	slashForm = regexp.MustCompile(`^(?:(?:code (30[12378])|scheme (https?)|prefix /|drop-query|append-slash) )+$`)
 	wholePath = regexp.MustCompile(`%(\[(capture\.req\.uri|pathq)\]|HU)$`)
 )
 
 // readRedirect reads the arguments of redirect, and reports whether pen can give that answer.
 func (r *rule) readRedirect(args []string) bool {
+	if m := slashForm.FindStringSubmatch(strings.Join(args, " ") + " "); m != nil && slices.Contains(args, "append-slash") {
+		r.slash = &slashRedirect{code: cmp.Or(m[1], "302"), scheme: m[2], keepsQuery: !slices.Contains(args, "drop-query")}
+		return true
+	}
 	to, code, understood := "", "302", len(args)%2 == 0
 	for ; len(args) > 1; args = args[2:] {
 		switch option, value := args[0], args[1]; {
@@ -70,19 +87,25 @@ func (r *rule) readRedirect(args []string) bool {
 	case understood && !strings.Contains(to, "%") && isLine("redirect", "to", to, code):
 		r.answer = "redirect to " + to + " " + code
 	default:
-		r.note(danger, noAnswer)
+		r.note(blocking, noAnswer)
 	}
 	return r.answer != ""
 }
 
-var temporary = strings.NewReplacer(" 301", " 302", " 308", " 307")
+// slashRedirect sends a client to its own path, with a slash at the end.
+type slashRedirect struct {
+	code, scheme string
+	keepsQuery   bool
+}
 
-// answerFor returns the rule's answer. diverted says that it also reaches the requests of a rule that
-// is skipped. A site may then redirect to itself, which browsers must not remember.
-func (r *rule) answerFor(diverted bool) string {
-	if !diverted || !strings.HasPrefix(r.answer, "redirect to") {
-		return r.answer
+// appendSlash returns the answer of a slashRedirect. There is none for more than one path.
+func (r *rule) appendSlash(q *request) string {
+	if strings.ContainsAny(q.path, "*$") {
+		r.report(blockingIf(r.slash.scheme == "https" && !q.tls, missing), "pen appends the slash only to the paths that the rule spells out, and serves the others")
+		return ""
 	}
-	r.report(danger, "the requests of a skipped use_backend get this redirect too, and may loop, so it is a temporary one: add their routes first")
-	return temporary.Replace(r.answer)
+	if r.slash.keepsQuery || r.slash.scheme != "" && (r.slash.scheme == "https") != q.tls {
+		r.report(missing, "the redirect now keeps the client's scheme, and drops the query")
+	}
+	return "redirect to " + strings.TrimSuffix(q.path, "/") + "/ " + r.slash.code
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/config"
 	"pen/state"
 )
 
@@ -45,7 +46,7 @@ func (p *proxy) listeners() (all []listener) {
 	all = p.joinFamilies(all)
 	for _, l := range all {
 		if l.v6only {
-			p.h.notes.add(danger, l.from.at, "v6only", "::: also accepts IPv4 clients: name an IPv6 address in `listen`")
+			p.h.notes.add(blocking, l.from.at, "v6only", "::: also accepts IPv4 clients: name an IPv6 address in `listen`")
 		}
 	}
 	return all
@@ -88,7 +89,7 @@ func (p *proxy) joinFamilies(all []listener) []listener {
 		if isAny && six >= 0 && all[six].tls == all[i].tls {
 			first, second := &all[min(i, six)], &all[max(i, six)]
 			if first.proxied != second.proxied || !slices.EqualFunc(first.lines, second.lines, func(a, b line) bool { return slices.Equal(a.words, b.words) }) {
-				p.h.notes.add(danger, second.from.at, "bind "+second.listen, fmt.Sprintf("IPv4 and IPv6 are one service, with the options of line %d", first.from.at.Line))
+				p.h.notes.add(blocking, second.from.at, "bind "+second.listen, fmt.Sprintf("IPv4 and IPv6 are one service, with the options of line %d", first.from.at.Line))
 			}
 			first.listen, first.v6only = ":::"+port, false
 			all = slices.Delete(all, max(i, six), max(i, six)+1)
@@ -145,10 +146,8 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 			verify = map[string]string{"required": "require", "optional": "request"}[value]
 		case "ciphers":
 			b.lines = append(b.lines, h.ciphers(s.at, value)...)
-		case "ssl-min-ver", "ssl-max-ver", "no-tlsv12", "force-tlsv13", "no-tlsv13", "force-tlsv12":
-			if versions := tlsVersions(option, value); versions != "" {
-				say("ssl_option", versions)
-			}
+		case "ssl-min-ver", "ssl-max-ver", "no-tlsv12", "force-tlsv13", "no-tlsv13", "force-tlsv12", "force-tlsv11", "force-tlsv10", "force-sslv3":
+			b.lines = append(b.lines, h.tlsVersions(s.at, option, value)...)
 		case "v6only": // see listeners
 		case "accept-proxy":
 			b.proxied = true
@@ -166,15 +165,8 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 			if strings.Contains(value, "h2") {
 				h.notes.add(missing, s.at, option+" "+value, "clients choose HTTP/2 in the TLS handshake: see `ssl_alpn`")
 			}
-		case "crl-file", "crt-ignore-err", "ca-ignore-err", "generate-certificates", "ca-sign-file", "strict-sni", "accept-netscaler-cip", "namespace", "interface",
-			"mode", "user", "group", "uid", "gid":
-			h.notes.add(danger, s.at, option, bindMissing[option])
 		default:
-			if !bindValued[option] && !bindFlags[option] {
-				h.notes.add(danger, s.at, option, unknownWord)
-				continue
-			}
-			h.notes.add(needless, s.at, option, notNeeded)
+			h.treat(bindTreatments, s, option)
 		}
 	}
 	if certificates != nil {
@@ -189,29 +181,38 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 	return b
 }
 
-var bindFlags = words("defer-accept tfo transparent v4v6 v6only allow-0rtt no-alpn no-ca-names no-sslv3 no-tls-tickets no-tlsv10 no-tlsv11 prefer-client-ciphers " +
-	"force-sslv3 force-tlsv10 force-tlsv11 quic-force-retry tls-tickets")
-
 const ownSocket = "pen's umask sets a socket's permissions: see UMask= in its systemd unit"
 
-// bindMissing says what to do instead of options without an equal.
-var bindMissing = map[string]string{
-	"crl-file": "pen does not read revocation lists: use short-lived certificates", "crt-ignore-err": "pen always rejects invalid certificates",
-	"ca-ignore-err": "pen always rejects invalid certificates", "generate-certificates": "pen does not generate certificates",
-	"ca-sign-file": "pen does not generate certificates", "strict-sni": "clients that ask for another name get the certificate of the service",
-	"accept-netscaler-cip": "pen supports only the PROXY protocol: enable it on the NetScaler, and see proxy_in",
-	"mode":                 ownSocket, "user": ownSocket, "group": ownSocket, "uid": ownSocket, "gid": ownSocket,
-	"namespace": "pen listens in the namespace in which it runs", "interface": "name the interface's address in `listen`",
+// bindTreatments say what becomes of the options that need no code.
+var bindTreatments = merged(
+	protective("pen does not read revocation lists: use short-lived certificates", "crl-file"),
+	protective("clients that ask for another name get the certificate of the service", "strict-sni"),
+	protective(ownSocket, "mode", "user", "group", "uid", "gid"),
+	protective("pen listens on all interfaces of its own namespace: name an address in `listen`", "interface", "namespace"),
+	dangerous("pen always rejects invalid certificates", "crt-ignore-err", "ca-ignore-err"),
+	lost(noEqual, "transparent", "mss", "tcp-ut", "curves", "ecdhe", "tls-ticket-keys"),
+	unneeded(notNeeded, "defer-accept", "tfo", "v4v6", "allow-0rtt", "no-sslv3", "no-tlsv10", "no-tlsv11", "no-tls-tickets", "prefer-client-ciphers", "ciphersuites",
+		"id", "name", "nice", "process", "thread", "shards"),
+)
+
+// treat reports an option of a bind or a server.
+func (h *haproxy) treat(table map[string]treatment, s *statement, option string) {
+	t, ok := table[option]
+	if !ok {
+		t = treatment{severity: danger, text: unknownWord}
+	}
+	h.notes.add(t.severity, s.at, option, t.text)
 }
 
-// tlsVersions is the word of ssl_option for the oldest or newest version; nothing for what is
-// spoken anyway.
-func tlsVersions(option, version string) string {
+// tlsVersions translates an option for the oldest or newest version, and ignores any other.
+func (h *haproxy) tlsVersions(at config.Pos, option, version string) []line {
 	switch {
 	case option == "ssl-min-ver" && version == "TLSv1.3", option == "no-tlsv12", option == "force-tlsv13":
-		return "no_tlsv1.2"
+		return []line{{at, []string{"ssl_option", "no_tlsv1.2"}}}
 	case option == "ssl-max-ver" && version == "TLSv1.2", option == "no-tlsv13", option == "force-tlsv12":
-		return "no_tlsv1.3"
+		return []line{{at, []string{"ssl_option", "no_tlsv1.3"}}}
+	case strings.HasSuffix(option, "-ver") && version < "TLSv1.2", strings.HasPrefix(option, "force-"):
+		h.notes.add(missing, at, option, "pen refuses clients that have neither TLS 1.2 nor 1.3")
 	}
-	return ""
+	return nil
 }

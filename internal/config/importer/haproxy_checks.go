@@ -2,7 +2,6 @@ package importer
 
 import (
 	"cmp"
-	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -49,12 +48,8 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 		return
 	}
 	b := servers[first]
-	c := check{at: b.at, words: []string{"tcp"}, port: b.checksAt(), tls: b.checkTLS || b.tls && b.checkPort == 0}
+	c := check{at: b.at, words: []string{"tcp"}, tls: b.checkTLS || b.tls && b.checkPort == 0}
 	for _, o := range servers {
-		if o.checked && o.checksAt() != c.port {
-			h.notes.add(danger, o.at, "port", "all servers of a service are checked at one port, or each at its own")
-			c.port = 0
-		}
 		if o.checked && (o.interval != b.interval || o.fastInterval != b.fastInterval || o.rise != b.rise || o.fall != b.fall) {
 			h.notes.add(missing, o.at, "inter, rise, fall", checkedAlike)
 		}
@@ -69,6 +64,9 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 			return
 		}
 		h.request(&c, back, from)
+	}
+	if c.port == 0 { // no rule has named one
+		h.checkPorts(&c, b, servers)
 	}
 	h.checkTransport(&c, b)
 	h.checkTiming(&c, back, b)
@@ -85,6 +83,18 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 		}
 	}
 	h.onMarkedDown(s, servers)
+}
+
+// checkPorts gives the check the port of the server first, or each server its own if they differ.
+func (h *haproxy) checkPorts(c *check, first backendServer, servers []backendServer) {
+	c.port = first.checksAt()
+	c.ownPorts = slices.ContainsFunc(servers, func(b backendServer) bool { return b.checked && b.checksAt() != c.port })
+	for i := 0; i < len(servers) && c.ownPorts; i++ {
+		b := &servers[i]
+		if b.healthPort = b.checksAt(); b.discovered || (b.healthPort == 0) != (c.port == 0) && (b.tls || b.checkProxy) {
+			h.notes.add(danger, b.at, "port", checkedAlike)
+		}
+	}
 }
 
 // isLastResort reports whether server i is a backup that gets clients only after all others.
@@ -277,19 +287,6 @@ func (h *haproxy) checkTiming(c *check, back *proxy, b backendServer) {
 			}
 		}
 	}
-	for _, pair := range []struct {
-		text string
-		to   *int
-	}{{b.rise, &c.rise}, {b.fall, &c.fall}} {
-		if n, err := strconv.Atoi(pair.text); err == nil {
-			*pair.to = repeats(n, seconds(b.from, cmp.Or(b.fastInterval, b.interval)), c.interval)
-		} else {
-			h.notes.mistake(b.at, "rise and fall: %q is not a number", pair.text)
-		}
-	}
-	fall, _ := strconv.Atoi(b.fall)
-	before, now := float64(fall)*(c.timeout+c.interval)-c.interval, float64(c.fall)*c.timeout
-	if now > before+10 { // haproxy's defaults give 8 s more, which the manual mentions
-		h.notes.add(missing, b.at, "fall", fmt.Sprintf("a server whose checks time out is down after %.0f s instead of %.0f s: lower `health_timeout`", now, before))
-	}
+	c.fast = seconds(b.from, cmp.Or(b.fastInterval, b.interval))
+	c.rise, c.fall = b.rise, b.fall
 }

@@ -79,7 +79,7 @@ func (h *haproxy) holds(s *statement) bool {
 	case isDefined && strings.IndexByte(name, ')') == len(name)-1:
 		_, holds = h.env.value(strings.TrimSuffix(name, ")"))
 	default:
-		h.notes.add(danger, s.at, s.arg(0), "the import cannot evaluate this condition, and assumes that it is true")
+		h.notes.add(blocking, s.at, s.arg(0), "the import cannot evaluate this condition, and assumes that it is true")
 		return true
 	}
 	return holds != not

@@ -18,7 +18,7 @@ func (h *haproxy) listFile(s *statement, name string) (lines []string, ok bool) 
 		list, _ = readSource(name)
 	}
 	if list == nil {
-		h.notes.add(danger, s.at, name, "cannot be read as a text file of up to 4 MiB, so its entries are missing: import on the machine that has it")
+		h.notes.add(blocking, s.at, name, "cannot be read as a text file of up to 4 MiB, so its entries are missing: import on the machine that has it")
 		return nil, false
 	}
 	h.notes.add(needless, s.at, name, "its entries are copied, so later changes belong in the new file")
@@ -37,8 +37,8 @@ func (h *haproxy) certificateList(bind *statement, name string) (paths []string)
 		fields := strings.Fields(line)
 		paths = append(paths, h.certificate(bind, fields[0]))
 		switch rest := strings.Join(fields[1:], " "); {
-		case strings.Contains(rest, "verify "):
-			h.notes.add(danger, bind.at, "crt-list", "its `verify` options are left out, so these names no longer need a client certificate: give them a port with `ssl_client_certificate`")
+		case strings.Contains(rest, "verify "), strings.Contains(rest, "-file "):
+			h.notes.add(blocking, bind.at, "crt-list", "its options for client certificates are left out: give these names a port with `ssl_client_certificate`")
 		case rest != "":
 			h.notes.add(missing, bind.at, "crt-list", "its options and filters are left out: pen chooses a certificate by the names in it")
 		}

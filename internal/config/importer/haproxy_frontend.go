@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +15,10 @@ type frontend struct {
 	ports   map[int]bool
 	tests   []*test // of its rules and those of its backends
 	looksAt map[sample]bool
+	reached map[*proxy]schemes // how the clients of each backend connect
+
+	refusesSome bool            // a name or a path can decide whether a request is kept from the servers
+	wildNames   map[string]bool // that its tests look for
 
 	admission, routing []*rule // its rules: those that need no name and no path, and the rest
 	targets            map[targetKey]*service
@@ -21,11 +26,13 @@ type frontend struct {
 
 func newFrontend(to *setup, p *proxy, listeners []listener) *frontend {
 	f := &frontend{proxy: p, to: to, ports: map[int]bool{}, looksAt: map[sample]bool{}, targets: map[targetKey]*service{}}
+	f.reached, f.wildNames = map[*proxy]schemes{}, map[string]bool{}
 	for _, l := range listeners {
 		f.ports[l.port] = true
 	}
 	seen, firstRouting := map[*test]bool{}, atMonitor
 	for _, r := range withBackends(p.rules) {
+		f.refusesSome = f.refusesSome || r.answer != "" && r.answer != toHTTPS && r.stage > atSession && r.stage != atMonitor
 		for _, t := range r.when.tests {
 			if !seen[t] {
 				f.tests, f.looksAt[t.sample], seen[t] = append(f.tests, t), true, true
@@ -35,11 +42,18 @@ func newFrontend(to *setup, p *proxy, listeners []listener) *frontend {
 			}
 		}
 	}
+	for _, t := range f.tests {
+		for _, n := range t.patterns {
+			if t.sample.isName() && !n.routeless && n.name() != n.text {
+				f.wildNames[n.name()] = true
+			}
+		}
+	}
 	f.addressClasses = classifyAddresses(f.tests)
 	f.admission, f.routing = splitAt(p.rules, firstRouting)
 	hasTCP := slices.ContainsFunc(p.rules, func(r *rule) bool { return r.to != nil && len(r.to.servers) > 0 && !r.to.http() })
 	hasHTTP := slices.ContainsFunc(p.rules, func(r *rule) bool { return r.to != nil && r.to.http() })
-	p.reads = p.http() || hasHTTP && !hasTCP && !f.looksAt[ofSNI] && !f.looksAt[ofPassedSNI]
+	p.reads = p.http() || (hasHTTP && !hasTCP || f.looksAt[ofHost] && !f.looksAt[ofHello]) && !f.looksAt[ofSNI] && !f.looksAt[ofPassedSNI]
 	return f
 }
 
@@ -47,7 +61,7 @@ func newFrontend(to *setup, p *proxy, listeners []listener) *frontend {
 // haproxy warns that it ignores such rules, but applies them once it has chosen an HTTP backend.
 func (p *proxy) upgradeToHTTP() {
 	var rules []*statement
-	for _, r := range slices.Concat(p.headers, p.forwardedRules) {
+	for _, r := range p.headers {
 		rules = append(rules, r.from)
 	}
 	backends, withHTTP := min(len(p.servers), 1), 0
@@ -73,7 +87,7 @@ func (p *proxy) upgradeToHTTP() {
 	}
 	for _, s := range rules {
 		if backends > 1 {
-			p.note(danger, s.at, s.subject(2), text)
+			p.note(blockingIf(!p.upgraded, danger), s.at, s.subject(2), text)
 		}
 	}
 }
@@ -91,14 +105,21 @@ func (h *haproxy) serve(to *setup, p *proxy) {
 		p.leaveOut(danger, "no usable listen address remains")
 		return
 	}
-	p.reportUnawaited()
 	f := newFrontend(to, p, listeners)
+	f.reportUnawaited()
 	plans, uses := make([][]plannedRoute, len(listeners)), map[*proxy]int{}
 	for i := range listeners {
 		plans[i] = f.planRoutes(&listeners[i])
 		for _, r := range plans[i] {
 			uses[r.back]++
-			p.servesPlain = p.servesPlain || r.back != nil && !listeners[i].tls
+			f.reached[cmp.Or(r.back, r.headers)] |= listeners[i].scheme()
+			if r.back != nil && p.reads && !p.http() && !r.back.http() && !r.by.needsData() {
+				level := danger
+				if strings.HasSuffix(r.back.servers[0].arg(2), "80") {
+					level = missing
+				}
+				r.by.report(level, "routes by Host need `http`: if these servers speak another protocol, give them a port of their own")
+			}
 		}
 	}
 	for i, routes := range plans {
@@ -143,7 +164,7 @@ func (f *frontend) admit(s *service, l *listener, served clients) {
 		} else {
 			f.restrict(s, "proxy_in", peers)
 			for _, r := range aboutPeers {
-				r.report(danger, "`proxy_in` takes a PROXY header only from the addresses that this rule allowed, but others can now connect without one: close the port to them in the firewall")
+				r.report(blocking, "`proxy_in` takes a PROXY header only from the addresses that this rule allowed, but others can now connect without one: close the port to them in the firewall")
 			}
 		}
 	}
@@ -164,11 +185,14 @@ func (f *frontend) withoutRoutes(s *service, l *listener, d decision) {
 	s.limitQueue() // a bind may have a maxconn of its own
 	switch {
 	case d.back != nil:
-		h.headerLines(s, f.proxy, l, f.proxy, d.back)
+		rules := inOrderOfEffect(f.proxy, d.back)
+		added, ifNone := f.forwardFor(d.back, l.scheme())
+		s.forwardIfNone(ifNone)
+		f.headerLines(s, l.scheme(), append(rules, added...))
 	case d.answer != "":
 		s.say(d.by.at, "http")
-		if s.say(d.by.at, strings.Fields(d.answer)...); d.answer != toHTTPS {
-			h.headerLines(s, f.proxy, l, f.proxy, d.by.section)
+		if s.answer(d); d.answer != toHTTPS {
+			f.headerLines(s, l.scheme(), inOrderOfEffect(f.proxy, d.by.section))
 		}
 	default:
 		s.closed = true
@@ -194,21 +218,23 @@ func (f *frontend) withRoutes(s *service, l *listener, routes []plannedRoute) {
 		return slices.Compare(a.rank(), b.rank())
 	})
 	unasked := false
+	var asked *statement
 	for _, r := range routes {
 		s.routes = append(s.routes, route{r.by.at, routePattern(r.name, r.path), f.target(r.decision, l), r.strip != ""})
 		if f.reads && r.back != nil {
-			unasked = !h.forwarded(s, f.proxy, r.back) || unasked
+			_, option := f.forwardFor(r.back, l.scheme())
+			asked, unasked = cmp.Or(asked, option), unasked || option == nil
 			h.routedHeaders(f.proxy, r.back)
 		}
 	}
-	if i := s.index("http_forwarded"); i >= 0 && unasked {
-		h.notes.add(missing, s.lines[i].at, "X-Forwarded-For", "all routes of a service have one `http_forwarded`, so this now applies to the other backends too")
+	if s.forwardIfNone(asked); asked != nil && unasked {
+		h.notes.add(missing, asked.at, "X-Forwarded-For", "all routes of a service have one `http_forwarded`, so this now applies to the other backends too")
 	}
 	if f.reads {
 		s.readRequests()
 	}
 	s.lines = append(s.lines, h.withTLS(*l)...)
-	h.headerLines(s, f.proxy, l, f.proxy)
+	f.headerLines(s, l.scheme(), inOrderOfEffect(f.proxy))
 }
 
 func (r *plannedRoute) rank() []int {
@@ -238,24 +264,28 @@ func (f *frontend) target(d decision, l *listener) *service {
 		s.name, s.at = d.back.name, d.back.at
 	case d.by.section.kind == "backend" && len(d.by.section.servers) == 0:
 	case responds:
-		s.name += "-" + status
+		s.name += "-" + strings.Fields(status)[0]
 	case d.answer == "":
 		s.name += "-closed"
 	default:
 		s.name += "-redirect"
 	}
-	if f.restrict(s, "client_acl", d.clients); d.answer != "" {
-		s.say(d.by.at, strings.Fields(d.answer)...)
+	f.restrict(s, "client_acl", d.clients)
+	if s.answer(d); d.headers != nil {
+		f.headerLines(s, f.reached[d.headers], inOrderOfEffect(d.headers))
 	}
 	if d.back == nil {
 		return s
 	}
+	rules, ifNone := f.forwardFor(d.back, f.reached[d.back])
+	if ifNone != nil && !f.reads {
+		h.notes.add(missing, ifNone.at, ifNone.subject(2), onlyListenerReads)
+	}
 	if d.back.asBackend++; d.back != f.proxy {
-		h.headerLines(s, f.proxy, nil, d.back)
+		rules = append(inOrderOfEffect(d.back), rules...)
 	}
-	if h.balance(s, f.proxy, d.back, l.port); s.hasKeyword("http") && !f.reads {
-		h.notes.add(missing, d.back.at, "option forwardfor", "only the service that listens reads requests: give it `http`")
-	}
+	f.headerLines(s, f.reached[d.back], rules)
+	h.balance(s, f.proxy, d.back, l.port)
 	s.lines = slices.DeleteFunc(s.lines, func(l line) bool { return ofListeners[l.words[0]] })
 	return s
 }
@@ -267,15 +297,20 @@ func (f *frontend) reportInexact(l *listener) {
 			r.report(danger, onlyListenerReads)
 		}
 		for _, t := range r.when.tests {
+			if t.sample == ofSNI && l.tls && f.reads { // a client could always send the same name in both
+				r.report(blockingIf(r.refuses, danger), "with `http` routes match the Host header, in which a client can send another name than in its TLS handshake")
+			}
 			switch {
-			case t.sample == ofSNI && l.tls && f.reads:
-				r.report(danger, "with `http` routes match the Host header, in which a client can send another name than in its TLS handshake")
 			case t.sample == ofHost && (f.setsHost() || r.section.setsHost()):
-				r.report(danger, "routes match the name that the client has sent, not the one that a header rule sets")
+				r.report(blockingIf(f.refusesSome, danger), "routes match the name that the client has sent, not the one that a header rule sets")
 			case f.needsOtherPort(t):
-				r.report(danger, "routes ignore the port in the Host header, so this applies to the name with any port")
-			case t.inexact != "":
-				r.report(danger, t.inexact)
+				r.report(blockingIf(f.refusesSome, danger), "routes ignore the port in the Host header, so this applies to the name with any port")
+			case t.sample.isName() && len(f.wildNames) > 1 && slices.ContainsFunc(t.patterns, func(p pattern) bool { return !p.start && !p.end && !p.routeless }):
+				r.report(blockingIf(f.refusesSome, missing), "a name that also matches another route with * takes the longer pattern, not the earlier rule: add a `route` for each such name")
+			}
+			if t.inexact != "" { // the test matches less, so the rule applies less often, or more often if it is negated
+				opens := r.guards() && r.when.uses(t, false) || r.answer == "" && r.when.uses(t, true) && (f.refusesSome || f.rules[len(f.rules)-1].guards())
+				r.report(blockingIf(opens, missing), t.inexact)
 			}
 		}
 	}

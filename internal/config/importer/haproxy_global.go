@@ -15,28 +15,23 @@ var globalWords = merged(
 	kept("ca-base", "crt-base", "ssl-default-bind-ciphers", "ssl-default-bind-options", "ssl-server-verify", "hard-stop-after", "maxconn"),
 	unneeded("`conn_max` limits the connections of a service; without it the limit follows from the memory and open files of the node",
 		"ulimit-n", "maxsslconn", "fd-hard-limit", "maxpipes"),
-	unneeded(byUnit, "daemon", "user", "group", "uid", "gid", "chroot", "pidfile", "master-worker", "mworker-max-reloads", "setcap", "unix-bind", "wait-on-reload", "grace"),
+	unneeded(byUnit, "daemon", "user", "group", "uid", "gid", "chroot", "pidfile", "master-worker", "mworker-max-reloads", "setcap"),
 	unneeded("`penctl` queries and changes a running pen", "stats"),
 	unneeded(byItself, "nbproc", "nbthread", "cpu-map", "cpu-policy", "thread-groups", "thread-group", "noepoll", "nopoll", "nokqueue", "noevports", "nosplice", "noreuseport",
 		"nogetaddrinfo", "spread-checks", "max-spread-checks", "busy-polling", "numa-cpu-mapping", "no-memory-trimming", "tune", "profiling.tasks", "profiling.memory",
 		"server-state-base", "server-state-file", "strict-limits", "quiet", "debug", "zero-warning", "close-spread-time", "warn-blocked-traffic-after"),
-	unneeded("pen offers TLS 1.2 and 1.3 with secure defaults", "ssl-default-bind-ciphersuites", "ssl-default-bind-curves", "ssl-dh-param-file", "ssl-default-server-ciphers",
-		"ssl-default-server-ciphersuites", "ssl-default-server-options", "ssl-default-server-curves", "ssl-engine", "ssl-mode-async", "ssl-load-extra-files",
-		"ssl-load-extra-del-ext", "ssl-skip-self-issued-ca", "issuers-chain-path", "ssl-security-level", "ssl-propquery", "ssl-provider", "ssl-provider-path",
-		"ssl-default-bind-sigalgs", "ssl-default-bind-client-sigalgs"),
+	unneeded("pen offers TLS 1.2 and 1.3 with secure defaults", "ssl-default-bind-ciphersuites", "ssl-dh-param-file", "ssl-default-server-ciphers", "ssl-default-server-ciphersuites"),
 	unneeded(noLog, "log-send-hostname", "log-tag", "localpeer"),
-	unneeded(notNeeded, "node", "description", "default-path", "external-check", "insecure-fork-wanted", "insecure-setuid-wanted", "expose-experimental-directives",
-		"expose-deprecated-directives", "anonkey", "cluster-secret", "pp2-never-send-local", "presetenv", "setenv", "unsetenv", "resetenv", "harden.reject-privileged-ports.tcp",
-		"harden.reject-privileged-ports.quic", "limited-quic", "no-quic", "prealloc-fd", "shm-stats-file"),
-	lost(noChange, "lua-load", "lua-load-per-thread", "lua-prepend-path", "h1-case-adjust", "h1-case-adjust-file", "h1-accept-payload-with-any-method", "set-var", "set-var-fmt",
-		"h1-do-not-close-on-insecure-transfer-encoding", "h2-workaround-bogus-websocket-clients", "httpclient", "51degrees-data-file", "deviceatlas-json-file", "wurfl-data-file"),
+	unneeded(notNeeded, "node", "description", "external-check", "insecure-fork-wanted", "expose-experimental-directives", "presetenv", "setenv"),
+	dangerous("pen sends the chain that is in a certificate's file: append the intermediate certificates to it", "issuers-chain-path"),
+	protective(ownSocket, "unix-bind"),
 )
 
 // globalWord takes a line of the section global over.
 func (h *haproxy) globalWord(s *statement) {
 	name := s.arg(0)
-	if family, _, dotted := strings.Cut(name, "."); dotted && (family == "tune" || family == "httpclient") {
-		name = family
+	if strings.HasPrefix(name, "tune.") {
+		name = "tune"
 	}
 	t, ok := globalWords[name]
 	switch {
@@ -77,21 +72,16 @@ func (h *haproxy) globalLines(to *setup) {
 
 // tlsDefaults are what global says about the TLS of all listeners.
 func (h *haproxy) tlsDefaults(lines []line) []line {
-	says := func(word string) bool {
-		for _, l := range lines {
-			if l.words[0] == word {
-				return true
-			}
-		}
-		return false
-	}
+	says := (&service{lines: lines}).hasKeyword
 	if s := h.global.get("ssl-default-bind-ciphers"); s != nil && !says("ssl_ciphers") {
 		lines = append(lines, h.ciphers(s.at, s.arg(1))...)
 	}
-	if s := h.global.get("ssl-default-bind-options"); s != nil && !says("ssl_option") {
-		for i := 1; i < len(s.words); i++ {
-			if versions := tlsVersions(s.arg(i), s.arg(i+1)); versions != "" {
-				lines = append(lines, line{s.at, []string{"ssl_option", versions}})
+	if s := h.global.get("ssl-default-bind-options"); s != nil {
+		for i, option := range s.args(0) {
+			if option == "strict-sni" {
+				h.notes.add(blocking, s.at, option, bindTreatments[option].text)
+			} else if !says("ssl_option") {
+				lines = append(lines, h.tlsVersions(s.at, option, s.arg(i+1))...)
 			}
 		}
 	}

@@ -1,34 +1,64 @@
 package importer
 
 import (
+	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
+	"pen/internal/config"
 	"pen/state"
 )
 
-// headerRule is a rule about a header.
+// schemes is a set of clients: those with TLS, and those without.
+type schemes uint8
+
+const (
+	plain schemes = 1 << iota
+	secure
+	anyScheme = plain | secure
+)
+
+func (l *listener) scheme() schemes { return map[bool]schemes{false: plain, true: secure}[l.tls] }
+
+// headerRule is a rule of pen, and the line that it comes from.
 type headerRule struct {
-	from                   *statement
-	response               bool
-	action                 string // set, add or del
-	name, value, condition string
+	state.HeaderRule
+	from    *statement
+	section *proxy
+	clients schemes // to whom it applies
 }
 
-// headerAction takes over set-header, add-header and del-header, and reports whether s is one.
+func (r headerRule) isAfterResponse() bool { return r.from.arg(0) == "http-after-response" }
+
+// headerAction takes over an action on a header, and reports whether s is one.
 func (p *proxy) headerAction(s *statement) bool {
-	r := headerRule{from: s, response: s.arg(0) != "http-request", action: strings.TrimSuffix(s.arg(1), "-header"), name: s.arg(2)}
 	switch s.arg(1) {
-	case "set-header", "add-header":
-		r.value, r.condition = s.arg(3), s.text(4)
+	case "set-header":
+		p.header(s, state.HeaderSet, s.arg(2), s.arg(3), s.text(4))
+	case "add-header":
+		p.header(s, state.HeaderAdd, s.arg(2), s.arg(3), s.text(4))
 	case "del-header":
-		r.condition = s.text(3)
+		p.header(s, state.HeaderRemove, s.arg(2), "", s.text(3))
+	case "replace-header", "replace-value":
+		p.header(s, state.HeaderSet, s.arg(2), computed, "")
 	default:
 		return false
 	}
-	p.header(r)
 	return true
+}
+
+// computed stands for a value that pen cannot make.
+const computed = "%[]"
+
+// namedHeader takes over a setting that puts a computed value into a request header.
+func (p *proxy) namedHeader(s *statement) {
+	name := cmp.Or(map[string]string{"originalto": "X-Original-To", "forwarded": "Forwarded"}[s.arg(1)], s.arg(1))
+	if i := slices.Index(s.args(0), "header"); i > 1 {
+		name = s.arg(i + 1)
+	}
+	p.header(s, state.HeaderSet, name, computed, "")
 }
 
 // httpResponse takes over a rule about responses.
@@ -36,7 +66,7 @@ func (p *proxy) httpResponse(s *statement) {
 	switch action := s.arg(1); {
 	case p.headerAction(s):
 	case refuses[action], action == "redirect", action == "return":
-		p.note(danger, s.at, s.subject(2), "clients get the server's response now: let the servers do this")
+		p.note(blocking, s.at, s.subject(2), "clients get the server's response now: let the servers do this")
 	default:
 		p.note(missing, s.at, s.subject(2), noChange)
 	}
@@ -46,91 +76,114 @@ func (p *proxy) httpResponse(s *statement) {
 func (p *proxy) oldHeader(s *statement) {
 	name, value, _ := strings.Cut(s.arg(1), ":")
 	value = strings.ReplaceAll(strings.TrimSpace(value), "%", "%%")
-	p.header(headerRule{from: s, response: s.arg(0) == "rspadd", action: "add", name: name, value: value, condition: s.text(2)})
+	p.header(s, state.HeaderAdd, name, value, s.text(2))
 }
 
-// header keeps a rule for `http_forwarded`, for `header`, or for both.
-func (p *proxy) header(r headerRule) {
-	r.name = strings.TrimSuffix(r.name, ":")
-	allows := func(s *statement) bool { return s.arg(0) == r.from.arg(0) && s.arg(1) == "allow" }
-	if slices.ContainsFunc(p.ruleLines, allows) {
-		p.note(missing, r.from.at, r.from.subject(3), "this now also applies to the requests that an `http-request allow` above it exempted")
+// hasCertificate matches the tests that $client_cert makes by itself.
+var hasCertificate = regexp.MustCompile(`^if( \{ (ssl_fc|ssl_c_used( 1)?|ssl_fc_has_crt|ssl_c_verify 0|ssl_c_der -m found) \})+$`)
+
+// header keeps a rule for `header`.
+func (p *proxy) header(s *statement, action state.HeaderAction, name, value, condition string) {
+	r := headerRule{from: s, section: p}
+	r.Response, r.Action, r.Name = s.arg(0) == "rspadd" || strings.HasSuffix(s.arg(0), "response"), action, strings.TrimSuffix(name, ":")
+	if slices.ContainsFunc(p.ruleLines, func(above *statement) bool { return above.arg(0) == s.arg(0) && above.arg(1) == "allow" }) {
+		p.note(missing, s.at, s.subject(3), "this now also applies to the requests that an `http-request allow` above it exempted")
 	}
-	_, why := p.penRule(r)
-	switch name := strings.ToLower(r.name); {
-	case !r.response && (name == forwardedFor || name == forwardedProto):
-		if name == forwardedProto && r.action == "set" && why == "" {
-			p.headers = append(p.headers, r)
-		}
-		r.name = name
-		p.forwardedRules = append(p.forwardedRules, r)
-	case why != "" && !r.response && (r.action == "del" || name == "host"):
-		p.note(danger, r.from.at, r.from.subject(3), why)
-	case why != "":
-		p.note(missing, r.from.at, r.from.subject(3), why)
+	if strings.Contains(value, "%[ssl_c_der,base64]") && hasCertificate.MatchString(condition) {
+		condition = ""
+	}
+	value = variables.Replace(strings.Join(strings.Fields(value), " "))
+	r.Value, r.clients = strings.ReplaceAll(value, "\x00", "%"), p.tlsCondition(condition)
+	switch err := r.Check(); {
+	case r.clients == 0:
+		p.headers = append(p.headers, r.lose(p.note, "`header` has no conditions, but a service behind a `route` can have its own rules")...)
+	case value == "%[ssl_fc]":
+		with, without := r, r
+		with.Value, with.clients, without.Value, without.clients = "1", r.clients&secure, "0", r.clients&plain
+		p.headers = append(p.headers, with, without)
+	case strings.Contains(value, "%"):
+		p.headers = append(p.headers, r.lose(p.note, "a value of `header` can contain only text and a few variables, such as $client")...)
+	case err != nil:
+		p.headers = append(p.headers, r.lose(p.note, "`header` refuses this rule: "+err.Error())...)
 	default:
 		p.headers = append(p.headers, r)
 	}
+}
+
+// neededHeader matches those without which a request fails, means something else, or escapes a check.
+var neededHeader = regexp.MustCompile(`(?i)^(host|cookie|(proxy-)?authorization|origin|referer|accept|range|expect|destination|(content|if|sec)-.*)$`)
+
+// lose reports a rule that pen cannot carry out, and returns what takes its place. Servers may trust
+// a header that haproxy wrote, so they must not get the client's instead.
+func (r headerRule) lose(report func(severity, config.Pos, string, string), why string) []headerRule {
+	r.Action, r.Value, r.clients = state.HeaderRemove, "", anyScheme
+	switch {
+	case r.Response, strings.HasSuffix(strings.ToLower(r.Name), "connection") && r.Check() != nil:
+		report(missing, r.from.at, r.from.subject(3), why)
+	case neededHeader.MatchString(r.Name), r.Check() != nil, r.from.arg(3) == "-m":
+		report(blocking, r.from.at, r.from.subject(3), why+"; the servers would get what the client sends")
+	default:
+		report(missing, r.from.at, r.from.subject(3), why+"; the header is removed instead, so that clients cannot forge it")
+		return []headerRule{r}
+	}
+	return nil
 }
 
 // variables are what stands in pen's values for haproxy's samples.
 var variables = strings.NewReplacer(
 	"$", "$$", "%%", "\x00", // until it is known that no other % is left
 	"%[src]", "$client", "%ci", "$client", "%[dst_port]", "$port", "%fp", "$port",
-	"%[ssl_fc,iif(https,http)]", "$scheme",
+	"%[ssl_fc,iif(https,http)]", "$scheme", "%[ssl_c_der,base64]", "$client_cert",
 	"%[req.hdr(host)]", "$host", "%[req.hdr(Host)]", "$host", "%[hdr(host)]", "$host", "%[hdr(Host)]", "$host",
 	"%[ssl_c_s_dn]", "$client_cert_subject", "%{+Q}[ssl_c_s_dn]", "$client_cert_subject",
 )
 
-// penRule returns the rule in terms of pen, or why there is none.
-func (p *proxy) penRule(r headerRule) (_ state.HeaderRule, why string) {
-	if _, _, ok := p.tlsCondition(r.condition); !ok {
-		return state.HeaderRule{}, "`header` has no conditions: put the rule into a service that a `route` leads to, or let the servers do it"
-	}
-	value := variables.Replace(strings.Join(strings.Fields(r.value), " "))
-	if strings.Contains(value, "%") {
-		return state.HeaderRule{}, "a value of `header` can contain $client, $host, $scheme, $port and $client_cert_subject, and no other sample: let the servers do it"
-	}
-	action := map[string]state.HeaderAction{"set": state.HeaderSet, "add": state.HeaderAdd, "del": state.HeaderRemove}[r.action]
-	rule := state.HeaderRule{Response: r.response, Action: action, Name: r.name, Value: strings.ReplaceAll(value, "\x00", "%")}
-	if err := rule.Check(); err != nil {
-		return rule, "`header` refuses this rule: " + err.Error()
-	}
-	return rule, ""
-}
-
-// tlsCondition returns whether a condition holds for clients with TLS, and for those without. ok is
-// false if it depends on anything else.
-func (p *proxy) tlsCondition(condition string) (withTLS, without, ok bool) {
+// tlsCondition returns the clients for whom a condition holds, or 0 if it depends on more than TLS.
+func (p *proxy) tlsCondition(condition string) schemes {
 	if condition == "" {
-		return true, true, true
+		return anyScheme
 	}
 	test, unless := strings.CutPrefix(strings.ReplaceAll(condition, " ", ""), "unless")
 	test, negated := strings.CutPrefix(strings.TrimPrefix(test, "if"), "!")
 	if lines := p.lists[test]; len(lines) == 1 {
 		test = "{" + lines[0].text(2) + "}"
 	}
-	return negated == unless, negated != unless, test == "{ssl_fc}"
+	if test != "{ssl_fc}" {
+		return 0
+	}
+	return map[bool]schemes{false: plain, true: secure}[negated == unless]
 }
 
-// headerLines gives s the header rules of sections, which are in the order that a request passes.
-// l is where its clients come, or nil for a service behind routes.
-func (h *haproxy) headerLines(s *service, front *proxy, l *listener, sections ...*proxy) {
-	count, inEffect := 0, map[string][]state.HeaderRule{}
-	for _, r := range inOrderOfEffect(slices.Compact(slices.Clone(sections))) {
-		rule, _ := r.section.penRule(r.headerRule) // it was checked
-		withTLS, without, _ := r.section.tlsCondition(r.condition)
+// forClients returns the rules of a service with these clients. One behind routes may have both kinds.
+func (f *frontend) forClients(clients schemes, rules []headerRule) (all []headerRule) {
+	const why = "behind a route `header` cannot depend on TLS"
+	for _, r := range rules {
 		switch {
-		case l == nil && !front.reads:
-			h.notes.add(danger, r.from.at, r.from.subject(3), onlyListenerReads)
-		case l == nil && withTLS != without:
-			h.notes.add(missing, r.from.at, r.from.subject(3), "behind a route `header` cannot depend on TLS: put the rule into the service that listens")
-		case l != nil && (l.tls && !withTLS || !l.tls && !without):
-		case !r.response && strings.EqualFold(r.name, forwardedProto) && s.value("http_forwarded") == "remove" && front.isTrueProtocol(r.headerRule):
+		case r.clients&clients == 0:
+		case r.clients&clients == clients:
+			all = append(all, r)
+		case r.Value == map[schemes]string{plain: "http", secure: "https"}[r.clients]:
+			r.Action, r.Value = state.HeaderSet, "$scheme"
+			all = append(all, r)
+			f.h.notes.add(missing, r.from.at, r.from.subject(3), why+"; the header is set to the scheme of every client")
+		default:
+			all = append(all, r.lose(f.h.notes.add, why)...)
+		}
+	}
+	return all
+}
+
+// headerLines gives s the header rules that apply to its clients.
+func (f *frontend) headerLines(s *service, clients schemes, rules []headerRule) {
+	h, count, inEffect := f.h, 0, map[string][]state.HeaderRule{}
+	for _, r := range f.forClients(clients, rules) {
+		switch rule := r.HeaderRule; {
+		case s.listen == "" && !f.reads:
+			h.notes.add(blockingIf(!r.Response, danger), r.from.at, r.from.subject(3), onlyListenerReads)
 		case rule.Action == state.HeaderAdd && slices.Contains(inEffect[rule.Header()], rule):
 			h.notes.add(missing, r.from.at, r.from.subject(3), "another rule adds the same value, which haproxy sends twice and pen once")
 		case count == state.MaxHeaderRules:
-			h.notes.add(danger, r.from.at, r.from.subject(3), fmt.Sprintf("a service has at most %d header rules: the rest is left out", state.MaxHeaderRules))
+			h.notes.add(blocking, r.from.at, r.from.subject(3), fmt.Sprintf("a service has at most %d header rules: the rest is left out", state.MaxHeaderRules))
 		default:
 			count++
 			if rule.Action != state.HeaderAdd {
@@ -139,29 +192,24 @@ func (h *haproxy) headerLines(s *service, front *proxy, l *listener, sections ..
 			inEffect[rule.Header()] = append(inEffect[rule.Header()], rule)
 			s.say(r.from.at, strings.Fields(rule.String())...)
 			h.markWithLists(r.section, r.from)
-			h.valueDifferences(front, r.from, rule)
+			h.valueDifferences(f.proxy, r.from, rule)
 		}
 	}
-	if count > 0 && l != nil {
+	if count > 0 && s.listen != "" {
 		s.readRequests()
 	}
 }
 
 const onlyListenerReads = "only the service that listens reads requests: give it `http`, and add this to the service behind it"
 
-// sectionRule is a header rule and where it stands.
-type sectionRule struct {
-	headerRule
-	section *proxy
-}
-
-// inOrderOfEffect returns the rules of sections as haproxy applies them: a response passes the
-// sections backwards, and then the rules of http-after-response.
-func inOrderOfEffect(sections []*proxy) (all []sectionRule) {
+// inOrderOfEffect returns the rules of the sections that a request passes, as haproxy applies them: a
+// response passes the sections backwards, and then the rules of http-after-response.
+func inOrderOfEffect(sections ...*proxy) (all []headerRule) {
+	sections = slices.Compact(sections)
 	add := func(p *proxy, response, after bool) {
 		for _, r := range p.headers {
-			if p.http() && r.response == response && (r.from.arg(0) == "http-after-response") == after {
-				all = append(all, sectionRule{r, p})
+			if p.http() && r.Response == response && r.isAfterResponse() == after {
+				all = append(all, r)
 			}
 		}
 	}
@@ -196,15 +244,13 @@ func (h *haproxy) valueDifferences(front *proxy, from *statement, rule state.Hea
 // routedHeaders reports rules of a frontend that apply in another order behind a route.
 func (h *haproxy) routedHeaders(front, back *proxy) {
 	for _, r := range front.headers {
-		clashes := func(other headerRule) bool {
-			return other.response && strings.EqualFold(other.name, r.name)
-		}
-		if r.response && back != front && slices.ContainsFunc(back.headers, clashes) {
+		clashes := func(other headerRule) bool { return other.Header() == r.Header() }
+		if r.Response && back != front && slices.ContainsFunc(back.headers, clashes) {
 			h.notes.add(missing, r.from.at, r.from.subject(3), "a backend has a rule for this header too, which pen applies last and haproxy first: remove one of them")
 		}
 	}
 }
 
 func (p *proxy) setsHost() bool {
-	return slices.ContainsFunc(p.headers, func(r headerRule) bool { return !r.response && strings.EqualFold(r.name, "host") })
+	return slices.ContainsFunc(p.headers, func(r headerRule) bool { return !r.Response && strings.EqualFold(r.Name, "host") })
 }

@@ -18,7 +18,7 @@ func (p *proxy) sharesConnections(back *proxy) bool {
 // requestSettings are those of a backend that are about single requests.
 func (h *haproxy) requestSettings(s *service, p, back *proxy) {
 	if from := back.get("retry-on"); from != nil && from.text(1) != "conn-failure" && from.text(1) != "none" {
-		h.notes.add(danger, from.at, "retry-on", "pen tries another server only after a failed connect, so clients now get the other errors: take failing servers out with `health http`")
+		h.notes.add(missing, from.at, "retry-on", "pen tries another server only after a failed connect, so clients now get the other errors: take failing servers out with `health http`")
 	}
 	if !p.reads {
 		return
@@ -67,13 +67,15 @@ func (h *haproxy) cookie(s *service, p, back *proxy) bool {
 		h.notes.add(danger, from.at, "cookie", onlyListenerReads)
 		return false
 	}
-	has := func(option string) bool {
-		return slices.ContainsFunc(from.words[min(2, len(from.words)):], func(w word) bool { return w.text == option })
-	}
+	has := func(option string) bool { return slices.Contains(from.args(2), option) }
 	name := from.arg(1)
 	if !has("insert") { // the name is that of the application's own cookie
 		name += "-server"
-		h.notes.add(needless, from.at, "cookie", "pen leaves the application's cookie alone, and sets one of its own beside it")
+		level, text := danger, "pen ignores the server that the application's cookie names, and sets a cookie of its own"
+		if has("prefix") || has("rewrite") {
+			level, text = missing, "pen sets a cookie of its own, and passes the application's with the server name that haproxy put into it: open sessions may need a new login"
+		}
+		h.notes.add(level, from.at, "cookie", text)
 	}
 	for _, option := range []string{"maxidle", "postonly", "preserve"} {
 		if has(option) {

@@ -19,17 +19,17 @@ func (r *rule) testsAny(samples ...sample) bool {
 func (r *rule) needsData() bool { return r.testsAny(ofPath, ofHost, ofPassedSNI) }
 
 // reportUnawaited reports where a frontend may test a name or a path that has not arrived yet.
-func (p *proxy) reportUnawaited() {
-	if p.http() && !p.upgraded {
+func (f *frontend) reportUnawaited() {
+	if f.http() && !f.upgraded {
 		return
 	}
-	delays, last := p.set["inspect-delay"] != nil, -1
-	for i, r := range p.rules {
+	delays, last := f.set["inspect-delay"] != nil, -1
+	for i, r := range f.rules {
 		if r.needsData() {
 			last = i
 		}
 	}
-	for _, r := range p.rules[:last+1] {
+	for _, r := range f.rules[:last+1] {
 		switch {
 		case r.stage != atContent && r.stage != atSwitch:
 		case r.stage == atContent && delays && (r.needsData() || r.testsAny(ofHTTP, ofHello, ofUnknown)):

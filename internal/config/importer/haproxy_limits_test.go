@@ -56,7 +56,7 @@ func TestBoundsOfPen(t *testing.T) {
 			if complete != (c.warning == "") || strings.Count(notes, "warning") > 1 || !strings.Contains(notes, c.warning) {
 				t.Errorf("want one warning at most, with %q:\n%.1000s", c.warning, notes)
 			}
-			statements, err := config.ParseReader("pen.conf", strings.NewReader(file))
+			statements, err := config.ParseReader("pen.conf", strings.NewReader(unresolved.ReplaceAllString(file, "")))
 			if err == nil {
 				_, err = config.Planner{}.Plan(t.Context(), statements)
 			}

@@ -15,6 +15,7 @@ type pattern struct {
 	more       *regexp.Regexp // it must match as well; nil: the text decides
 	port       int            // it followed the name; 0: none did
 	routable   bool           // routes can separate the requests that have the text from the others
+	routeless  bool           // it gets no route, and counts only for the names of other patterns
 }
 
 func (p *pattern) isIn(text string) bool {
@@ -43,18 +44,10 @@ func (p *pattern) matches(text string) truth {
 	}
 }
 
-// names returns the names of the routes that a pattern for names may need.
-func (p *pattern) names() []string {
-	name, below := strings.CutPrefix(p.text, ".")
-	switch {
-	case !isRoute(name) || strings.ContainsAny(name, "/=") || !p.end && !strings.Contains(name, "."):
-		return nil
-	case p.start:
-		return []string{name}
-	case below:
-		return []string{"*." + name}
-	}
-	return []string{name, "*." + name}
+// name returns the name of the route that a pattern for names may need.
+func (p *pattern) name() string {
+	star := map[bool]string{false: "*"}
+	return star[p.start] + p.text + star[p.end]
 }
 
 // path returns the path of the route that a pattern for paths may need, with * for any text.

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"pen/state"
 )
 
 // httpRequest takes over a rule about requests.
@@ -24,7 +26,7 @@ var anyHostLine = regexp.MustCompile(`^(?i)\^host: ?(\.\*|\(\.\*\))?\$? host: ?(
 // oldRewrite is reqrep and reqirep, of versions before 2.1, which replace a line of the request.
 func (p *proxy) oldRewrite(s *statement) {
 	if m := anyHostLine.FindStringSubmatch(s.arg(1) + " " + s.arg(2)); m != nil {
-		p.header(headerRule{from: s, action: "set", name: "Host", value: m[2], condition: s.text(3)})
+		p.header(s, state.HeaderSet, "Host", m[2], s.text(3))
 	} else {
 		p.addRule(s)
 	}

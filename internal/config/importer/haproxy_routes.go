@@ -3,7 +3,6 @@ package importer
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -23,7 +22,7 @@ const (
 // maxSteps bounds the comparisons of one import to a few seconds.
 const maxSteps = 500_000_000
 
-// plannedRoute is the outcome for a name and a path, each of which may have one * for any text.
+// plannedRoute is the outcome for a name and a path, in which * is any text.
 type plannedRoute struct {
 	name, path string
 	decision
@@ -40,13 +39,13 @@ func routePattern(name, path string) string {
 	return name + "=" + path
 }
 
-// covers reports whether the name or path a matches all that b matches.
+// covers reports whether the path a matches all that b matches.
 func covers(a, b string) bool {
 	prefix, suffix, wild := strings.Cut(a, "*")
 	return a == b || wild && strings.HasPrefix(b, prefix) && strings.HasSuffix(b[len(prefix):], suffix)
 }
 
-// bySpecificity orders names, or paths, so that of two routes that match the later one wins.
+// bySpecificity orders paths so that of two routes that match the later one wins.
 func bySpecificity(a, b string) int {
 	if !strings.Contains(a, "*") && !strings.Contains(b, "*") {
 		return cmp.Compare(a, b)
@@ -58,10 +57,12 @@ func bySpecificity(a, b string) int {
 // planRoutes returns the routes of a listener. The first is for all requests that take no other.
 func (f *frontend) planRoutes(l *listener) (all []plannedRoute) {
 	var wildcards []plannedRoute
-	for _, name := range f.names() {
+	names, allNames := f.names()
+	for _, name := range names {
 		q := request{frontend: f, listener: l, name: name}
 		rules := possibleRules(f.routing, &q)
-		routes := slices.DeleteFunc(slices.Clone(wildcards), func(r plannedRoute) bool { return !covers(r.name, name) })
+		routes := slices.DeleteFunc(slices.Clone(wildcards), func(r plannedRoute) bool { return !state.NameMatches(r.name, name) })
+		f.h.steps += len(wildcards)
 		paths, complete := f.paths(rules, routes)
 		for _, q.path = range paths {
 			if len(all) == state.MaxRoutes || len(all) > 0 && f.h.steps > maxSteps {
@@ -73,12 +74,12 @@ func (f *frontend) planRoutes(l *listener) (all []plannedRoute) {
 				continue
 			}
 			r.checkStrip()
-			if all, routes = append(all, r), append(routes, r); strings.HasPrefix(name, "*") {
+			if all, routes = append(all, r), append(routes, r); strings.Contains(name, "*") {
 				wildcards = append(wildcards, r)
 			}
 		}
-		if !complete {
-			f.h.notes.add(danger, f.at, f.kind+" "+f.name, fmt.Sprintf("a service has at most %d routes, and rules for names and for paths need one for each pair: "+
+		if !complete || !allNames {
+			f.h.notes.add(blocking, f.at, f.kind+" "+f.name, fmt.Sprintf("a service has at most %d routes, and rules for names and for paths need one for each pair: "+
 				"routes and refusals are missing from the name %s on", state.MaxRoutes, name))
 			break
 		}
@@ -116,7 +117,7 @@ func (r *plannedRoute) checkStrip() {
 // possibleRules returns those that may apply to a request of which a part is not known yet.
 func possibleRules(rules []*rule, q *request) (possible []*rule) {
 	for _, r := range rules {
-		holds, _ := r.when.holds(q)
+		holds := r.when.holds(q)
 		if holds != no {
 			possible = append(possible, r)
 		}
@@ -139,16 +140,47 @@ func withBackends(rules []*rule) []*rule {
 }
 
 // names returns one name of each class, the least specific first.
-func (f *frontend) names() []string {
-	names := map[string]bool{anyName: true}
+func (f *frontend) names() (_ []string, complete bool) {
+	names := []string{anyName}
 	for _, t := range f.tests {
-		for i := 0; i < len(t.patterns) && t.sample.isName(); i++ {
-			for _, name := range t.patterns[i].names() {
-				names[name] = true
+		for _, p := range t.patterns {
+			if t.sample.isName() && p.routable && !p.routeless {
+				names = append(names, p.name())
 			}
 		}
 	}
-	return slices.SortedFunc(maps.Keys(names), bySpecificity)
+	names, complete = withIntersections(names)
+	slices.SortFunc(names, func(a, b string) int {
+		if !strings.Contains(a+b, "*") {
+			return cmp.Compare(a, b)
+		}
+		return state.CompareNames(b, a)
+	})
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return !isRoute(name) }), complete
+}
+
+// withIntersections adds the names, or paths, that have the prefix of one and the suffix of another.
+func withIntersections(all []string) (_ []string, complete bool) {
+	prefixes, suffixes := map[string]bool{}, map[string]bool{}
+	for _, text := range all {
+		if parts := strings.Split(text, "*"); len(parts) == 2 {
+			prefixes[parts[0]], suffixes[parts[1]] = true, true
+		}
+	}
+	if len(all)+len(prefixes)*len(suffixes) >= maxPaths {
+		return all, false
+	}
+	for prefix := range prefixes {
+		for suffix := range suffixes {
+			all = append(all, prefix+"*"+suffix)
+			for n := 1; n <= len(suffix); n++ { // in /a.php, /a.p and .php overlap
+				if strings.HasSuffix(prefix, suffix[:n]) {
+					all = append(all, prefix+suffix[n:])
+				}
+			}
+		}
+	}
+	return all, true
 }
 
 // paths returns one path of each class that rules and routes make, the least specific first.
@@ -160,24 +192,7 @@ func (f *frontend) paths(rules []*rule, routes []plannedRoute) (_ []string, comp
 	for _, r := range routes {
 		paths = append(paths, r.path)
 	}
-	prefixes, suffixes := map[string]bool{}, map[string]bool{}
-	for _, path := range paths {
-		if prefix, suffix, wild := strings.Cut(path, "*"); wild {
-			prefixes[prefix], suffixes[suffix] = true, true
-		}
-	}
-	if complete = len(paths)+len(prefixes)*len(suffixes) < maxPaths; complete {
-		for prefix := range prefixes {
-			for suffix := range suffixes {
-				paths = append(paths, prefix+"*"+suffix)
-				for n := 1; n <= len(suffix); n++ { // in /a.php, /a.p and .php overlap
-					if strings.HasSuffix(prefix, suffix[:n]) {
-						paths = append(paths, prefix+suffix[n:])
-					}
-				}
-			}
-		}
-	}
+	paths, complete = withIntersections(paths)
 	f.h.steps += 100 * len(paths)
 	slices.SortFunc(paths, bySpecificity)
 	return slices.DeleteFunc(slices.Compact(paths), func(path string) bool { return !isRoute(routePattern(anyName, path)) }), complete
@@ -203,7 +218,10 @@ func pathsOf(rules []*rule) []string {
 		}
 		for _, t := range r.when.tests {
 			for i := 0; i < len(t.patterns) && t.sample == ofPath; i++ {
-				paths = append(paths, t.patterns[i].path())
+				path := t.patterns[i].path()
+				if paths = append(paths, path); r.slash != nil {
+					paths = append(paths, strings.TrimSuffix(path, "*"))
+				}
 			}
 		}
 	}

@@ -36,12 +36,13 @@ type rule struct {
 
 	accepts bool   // it ends its stage
 	refuses bool   // it has an answer that keeps the client out
-	answer  string // the line of pen that gives it
+	answer  string // the lines of pen that give it
+	slash   *slashRedirect
 	strip   *strip
 	to      *proxy
 
-	applied  bool
-	reported map[string]bool
+	applied, untestable bool
+	reported            map[string]bool
 }
 
 // report says something about the rule, once.
@@ -69,8 +70,17 @@ func (r *rule) note(s severity, text string) {
 	r.markApplied()
 }
 
-// guards reports whether the rule keeps clients out, by itself or by a backend without servers.
-func (r *rule) guards() bool { return r.refuses || r.to != nil && r.to.refusesAll }
+// guards reports whether the rule keeps requests from the servers, by itself or by its backend. Any
+// answer counts, since a redirect may lead to a login.
+func (r *rule) guards() bool { return r.answer != "" || r.to != nil && r.to.guarded }
+
+// blockingIf returns the severity of a loss, given whether it can let refused requests in.
+func blockingIf(opens bool, otherwise severity) severity {
+	if opens {
+		return blocking
+	}
+	return otherwise
+}
 
 // addRule keeps a line for readRules, since its lists and its backend may follow it.
 func (p *proxy) addRule(s *statement) { p.ruleLines = append(p.ruleLines, s) }
@@ -81,9 +91,10 @@ func (p *proxy) readRules() {
 	for _, s := range p.ruleLines {
 		if r := p.readRule(s); r != nil {
 			p.rules = append(p.rules, r)
-			p.refusesAll = p.refusesAll || r.refuses && len(p.servers) == 0
+			p.guarded = p.guarded || r.answer != "" && r.answer != toHTTPS
 		}
 	}
+	p.guarded = p.guarded || len(p.servers) == 0 || p.set["disabled"] != nil || slices.ContainsFunc(p.notes, func(n remark) bool { return n.severity == blocking })
 	slices.SortStableFunc(p.rules, func(a, b *rule) int { return cmp.Compare(a.stage, b.stage) })
 	last := &rule{statement: &statement{at: p.at}, section: p, title: p.kind + " " + p.name, stage: atSwitch, to: p}
 	if s := p.set["default_backend"]; s != nil && p.kind != "backend" {
@@ -124,21 +135,21 @@ func (p *proxy) readRule(s *statement) *rule {
 		ok = r.readResponse(action, args)
 	case action == "redirect":
 		ok = r.readRedirect(args)
-	case r.stage == atRewrite, action == "set-path", strings.HasPrefix(action, "replace-path"):
+	case r.stage == atRewrite, action == "set-path", action == "set-uri", strings.HasPrefix(action, "replace-path"):
 		ok = r.readStrip(action, args)
 	case strings.HasPrefix(action, "set-var("):
 		p.setVariable(strings.TrimPrefix(action, "set-"), s.text(first+1))
 		r.note(needless, "the lines that use the variable are translated or reported separately")
 	case strings.HasPrefix(action, "track-sc"), strings.HasPrefix(action, "sc-"):
-		r.note(danger, noRates)
+		r.note(needless, "the lines that use the counter are reported separately")
 	case action == "capture", action == "set-log-level":
 		r.note(needless, noLog)
 	case action == "cache-use":
 		r.note(missing, "pen has no cache, so the servers get all requests")
 	case action == "expect-proxy":
-		r.note(danger, "put the upstream balancers into an access list, and name it in `proxy_in`")
+		r.note(blocking, "put the upstream balancers into an access list, and name it in `proxy_in`")
 	default:
-		r.note(danger, noChange)
+		r.note(blocking, noChange)
 	}
 	if !ok {
 		return nil
@@ -151,7 +162,7 @@ func (p *proxy) readRule(s *statement) *rule {
 func (p *proxy) setVariable(variable, fetch string) {
 	changes := 0
 	for _, s := range p.ruleLines {
-		rewrites := strings.Contains(s.arg(1), "-path") || stages[s.arg(0)] == atRewrite
+		rewrites := strings.Contains(s.arg(1), "-path") || s.arg(1) == "set-uri" || stages[s.arg(0)] == atRewrite
 		if strings.HasSuffix(s.arg(1), variable) || strings.HasSuffix(s.arg(2), variable) && s.arg(0) == "tcp-request" || samples[fetch] == ofPath && rewrites {
 			changes++
 		}
@@ -164,9 +175,9 @@ func (p *proxy) setVariable(variable, fetch string) {
 func (r *rule) readBackend(name string) bool {
 	switch r.to = r.section.h.byName[name]; {
 	case strings.Contains(name, "%["):
-		r.note(danger, "the name of the backend is computed, so the rule is left out: write a `route` for each name")
+		r.note(blocking, "the name of the backend is computed, so the rule is left out: write a `route` for each name")
 	case r.to == nil:
-		r.note(danger, "the file has no such backend, so the rule is left out")
+		r.note(blocking, "the file has no such backend, so the rule is left out")
 	}
 	return r.to != nil
 }
@@ -175,6 +186,7 @@ func (r *rule) readBackend(name string) bool {
 type outcome struct {
 	back    *proxy // its servers get the request
 	answer  string
+	headers *proxy  // the backend whose header rules apply to the answer
 	strip   string  // the prefix that the path loses
 	clients clients // the others are refused
 }
@@ -201,16 +213,17 @@ func decide(rules []*rule, q request) (d decision) {
 			continue
 		}
 		if !samePath && r.strip == nil && r.testsAny(ofPath) {
-			r.report(danger, "an earlier rule rewrites paths that `strip` leaves as they are, and this rule now tests them as the client sent them: "+
+			r.report(blockingIf(q.refusesSome, danger), "an earlier rule rewrites paths that `strip` leaves as they are, and this rule now tests them as the client sent them: "+
 				"add a `route` for each such path that matters")
 		}
-		switch holds := r.holds(&q); {
+		switch holds := r.when.holds(&q); {
 		case holds == no:
 			continue
 		case holds == maybe && r.accepts:
 			exception = r
 			continue
 		case holds == maybe:
+			r.reportUntestable()
 			diverted = diverted || r.to != nil
 			continue
 		}
@@ -223,13 +236,24 @@ func decide(rules []*rule, q request) (d decision) {
 		case r.strip != nil:
 			lost, exact := r.cut(&q)
 			d.strip, samePath = d.strip+lost, samePath && exact
+		case r.slash != nil:
+			if answer := r.appendSlash(&q); answer != "" {
+				return decision{outcome{answer: answer}, r}
+			}
 		case r.answer == toHTTPS && q.tls:
-			r.report(danger, "`redirect https` applies to clients without TLS, so the others are served now")
+			r.report(blocking, "`redirect https` applies to clients without TLS, so the others are served now")
 		case r.answer != "":
 			if d.strip != "" && (r.answer == toHTTPS || strings.Contains(r.answer, "$path")) {
 				r.report(danger, "a redirect has the path that the client sent, including the prefix that an earlier rule removed")
 			}
-			return decision{outcome{answer: r.answerFor(diverted)}, r}
+			if diverted && strings.HasPrefix(r.answer, "redirect to") {
+				r.report(blocking, "the requests of a skipped use_backend get this redirect too, and may loop: add their routes")
+			}
+			d = decision{outcome{answer: r.answer}, r}
+			if r.section != q.proxy && slices.ContainsFunc(r.section.headers, headerRule.isAfterResponse) {
+				d.headers = r.section
+			}
+			return d
 		default:
 			d.by, accepted, exception = r, 0, nil
 			if r.to.used(); len(r.to.servers) > 0 && r.to.set["disabled"] == nil {
@@ -249,29 +273,18 @@ func (r *rule) backendRules() []*rule {
 	return slices.DeleteFunc(slices.Clone(r.to.rules), func(b *rule) bool { return b.stage < atContent || b.stage == atMonitor || b.stage == atSwitch })
 }
 
-// holds reports the rule if its condition is in doubt. A refusal then holds for what it names.
-func (r *rule) holds(q *request) truth {
-	holds, named := r.when.holds(q)
+// reportUntestable reports a rule that is skipped for a request, although it may apply.
+func (r *rule) reportUntestable() {
 	switch {
-	case holds != maybe, r.accepts:
-	case r.guards() && named:
-		r.report(danger, untestable+"all requests for the names and paths in it are refused now; once the servers check the rest, remove the rule and import again")
-		return yes
-	case r.answer == toHTTPS && !q.tls && r.testsAny(ofTLS):
-		r.report(danger, untestable+"clients without TLS are redirected whenever the rule might apply")
-		return yes
+	case r.untestable: // it has been reported
 	case r.arg(1) == "auth":
-		r.report(danger, noAuth)
-	case r.guards() && r.countsClients():
-		r.report(danger, noRates)
+		r.report(blocking, noAuth)
+	case r.guards() && (strings.Contains(r.text(0), "_rate") || strings.Contains(r.text(0), "conn_cur")):
+		r.report(blocking, noRates)
 	case r.guards():
-		r.report(danger, untestable+"requests that it refused get through now, so let the servers refuse them")
+		r.report(blocking, untestable+noFilter)
 	default:
 		r.report(danger, untestable+"the rule is skipped unless it is certain to apply, so add a `route` for its names and paths")
 	}
-	return holds
-}
-
-func (r *rule) countsClients() bool {
-	return slices.ContainsFunc(r.words, func(w word) bool { return strings.Contains(w.text, "_rate") || strings.Contains(w.text, "conn_cur") })
+	r.untestable = true
 }

@@ -191,7 +191,7 @@ func (h *haproxy) scan(s *source) {
 			continue
 		}
 		for _, name := range unknown {
-			h.notes.add(danger, at, "$"+name, "is not set: import again with haproxy's environment variables")
+			h.notes.add(blocking, at, "$"+name, "is not set: import again with haproxy's environment variables")
 		}
 		h.line(line)
 	}

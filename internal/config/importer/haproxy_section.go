@@ -23,18 +23,16 @@ type proxy struct {
 	ruleLines      []*statement
 	inFile         bool // something of it is in the new file
 	checkRules     []checkRule
-	forwardedRules []headerRule // about X-Forwarded-For and X-Forwarded-Proto
 	headers        []headerRule // those that become `header`
 	stats          []*statement // that ask for the statistics page
 	notes          []remark     // said if something of the section gets into the new file
 
-	rules       []*rule            // made of ruleLines
-	listTests   map[string][]*test // made of lists
-	variables   map[string]string  // the fetch for which var(NAME) stands
-	refusesAll  bool               // it has a refusal and no servers
-	reads       bool               // its services can parse requests
-	upgraded    bool               // its `mode http` is from upgradeToHTTP
-	servesPlain bool               // servers get requests of clients without TLS
+	rules     []*rule            // made of ruleLines
+	listTests map[string][]*test // made of lists
+	variables map[string]string  // the fetch for which var(NAME) stands
+	guarded   bool               // it keeps some requests from its servers, or has none
+	reads     bool               // its services can parse requests
+	upgraded  bool               // its `mode http` is from upgradeToHTTP
 
 	asFrontend, asBackend int          // services with servers that were made of it
 	limited               []config.Pos // its servers that have a maxconn
@@ -83,7 +81,7 @@ var ignoredSections = merged(
 	lost("name the certificates in `ssl_certificate`", "crt-store"),
 	lost("`acme NAME` and `acme_account` obtain and renew certificates", "acme"),
 	unneeded("pen uses the system's name servers", "resolvers"),
-	unneeded("start the program with systemd", "program"),
+	lost("start the program with systemd", "program"),
 	unneeded(noLog, "ring", "log-profile", "traces"),
 	unneeded("the lines that use it are reported separately", "userlist", "mailers", "cache", "http-errors", "fcgi-app", "ruleset"),
 )
@@ -115,7 +113,7 @@ func (p *proxy) child(s *statement) *proxy {
 	}
 	c.checkRules = slices.Clip(p.checkRules)
 	if p.kind == "defaults" { // rules of named defaults count for the sections that use them
-		c.notes, c.stats, c.forwardedRules = slices.Clip(p.notes), slices.Clip(p.stats), slices.Clip(p.forwardedRules)
+		c.notes, c.stats = slices.Clip(p.notes), slices.Clip(p.stats)
 		c.headers, c.ruleLines = slices.Clip(p.headers), slices.Clip(p.ruleLines)
 	}
 	return c

@@ -22,11 +22,11 @@ type backendServer struct {
 	checkPort    int
 	interval     string
 	fastInterval string // while the result is changing
-	rise         string
-	fall         string
+	rise, fall   int
 
-	checkProxy    bool // checks begin with a PROXY header, at whichever port
-	resetWhenDown bool
+	checkProxy        bool // checks begin with a PROXY header, at whichever port
+	resetWhenDown     bool
+	source, slowStart string
 }
 
 // serverValued are the options of `server` that take a word.
@@ -46,14 +46,12 @@ var serverTreatments = merged(
 	dangerous("a server is checked at its own address", "addr"),
 	dangerous(noAnswer, "redir"),
 	dangerous("pen reaches servers directly", "socks4", "namespace", "check-via-socks4"),
-	dangerous("a server's state depends only on its own checks and on connection failures", "track", "observe", "on-error", "error-limit"),
+	dangerous("a server's state depends only on its own checks and on connection failures", "track"),
 	dangerous("connections to backup servers stay open when a server recovers: `penctl server NAME close` ends them", "on-marked-up"),
 	unneeded("`pen --check` rejects a name that does not resolve; `resolve` follows later changes", "init-addr"),
-	unneeded(byItself, "downinter", "resolve-net", "resolve-opts", "no-agent-check", "init-state"),
-	unneeded(notNeeded, "minconn", "maxqueue", "strict-maxconn", "id", "tfo", "no-tfo", "tcp-ut", "max-reuse", "pool-low-conn", "pool-max-conn", "pool-purge-delay", "ws", "ciphers", "ciphersuites",
-		"ssl-max-ver", "ssl-min-ver", "no-sslv3", "no-tlsv10", "no-tlsv11", "no-tlsv12", "no-tlsv13", "force-tlsv12", "force-tlsv13", "force-tlsv10", "force-tlsv11", "force-sslv3",
-		"ssl-reuse", "no-ssl-reuse", "tls-tickets", "no-tls-tickets", "allow-0rtt", "check-alpn", "check-proto", "log-proto", "guid", "interface", "pool-conn-name",
-		"hash-key", "log-bufsize", "curves", "sigalgs", "client-sigalgs", "proxy-v2-options"),
+	lost(noEqual, "observe", "on-error", "error-limit", "downinter", "resolve-net", "resolve-opts", "minconn", "maxqueue", "tcp-ut", "ssl-max-ver", "ssl-min-ver", "force-tlsv12", "force-tlsv13", "check-alpn"),
+	unneeded(notNeeded, "no-agent-check", "id", "tfo", "no-tfo", "max-reuse", "pool-low-conn", "pool-max-conn", "pool-purge-delay", "ciphers", "ciphersuites",
+		"no-sslv3", "no-tlsv10", "no-tlsv11", "ssl-reuse", "no-ssl-reuse", "tls-tickets", "no-tls-tickets", "allow-0rtt"),
 )
 
 // serverLine is a server with the default-server lines that precede it.
@@ -96,7 +94,7 @@ func (p *proxy) backendServers() (all []backendServer) {
 			p.h.notes.mistake(s.pos(0), "%s without a name or an address", s.arg(0))
 			continue
 		}
-		b := backendServer{from: s, server: server{at: s.at, name: s.arg(1), weight: noWeight}, interval: "2s", rise: "2", fall: "3"} // the defaults of haproxy
+		b := backendServer{from: s, server: server{at: s.at, name: s.arg(1), weight: noWeight}, interval: "2s", rise: 2, fall: 3} // the defaults of haproxy
 		if !p.serverAddress(&b, s, first) {
 			continue
 		}
@@ -220,13 +218,15 @@ func (b *backendServer) options(p *proxy, s *statement, options []word) {
 		case "fastinter":
 			b.fastInterval = value
 		case "rise":
-			b.rise = value
+			number(&b.rise)
 		case "fall":
-			b.fall = value
+			number(&b.fall)
 		case "send-proxy":
 			b.proxyOut = "v1"
 		case "send-proxy-v2", "send-proxy-v2-ssl", "send-proxy-v2-ssl-cn":
-			b.proxyOut = "v2"
+			if b.proxyOut = "v2"; option != "send-proxy-v2" {
+				p.h.notes.add(missing, s.at, option, "check whether the servers need the TLS fields of the PROXY header: see `proxy_out`")
+			}
 		case "resolvers":
 			b.resolved = true
 		case "resolve-prefer":
@@ -242,19 +242,16 @@ func (b *backendServer) options(p *proxy, s *statement, options []word) {
 		case "sni":
 			b.sni = value
 		case "source":
+			b.source = value
 			p.set["source"] = &statement{at: s.at, words: []word{{text: "source"}, {text: value}}}
 		case "usesrc":
+			b.source += " " + value
 			p.set["source"] = &statement{at: s.at, words: []word{{text: "source"}, {}, {text: option}, {text: value}}}
 		case "slowstart":
-			at := s.at
-			at.Column = options[i].column
-			p.set["slowstart"] = &statement{at: at, words: []word{{text: "slowstart", column: options[i-1].column}, {text: value, column: options[i].column}}}
+			b.slowStart = value
+			p.set["slowstart"] = &statement{at: s.at, words: options[i-1 : i+1]}
 		default:
-			t, ok := serverTreatments[option]
-			if !ok {
-				t = treatment{severity: danger, text: unknownWord}
-			}
-			p.h.notes.add(t.severity, s.at, option, t.text)
+			p.h.treat(serverTreatments, s, option)
 		}
 	}
 }

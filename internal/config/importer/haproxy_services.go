@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"pen/state"
 )
 
 // services makes a service of each address on which a frontend waits, with the servers of its
@@ -33,7 +31,9 @@ func (h *haproxy) services(to *setup) {
 			h.serve(to, p)
 		}
 	}
-	h.serveTargets(to)
+	for _, s := range h.targets {
+		to.serve(s, s.name, h.notes)
+	}
 	for _, p := range h.proxies {
 		if p.kind == "backend" && !p.inFile {
 			p.leaveOut(missing, "no service in the new file uses these servers")
@@ -43,27 +43,6 @@ func (h *haproxy) services(to *setup) {
 	h.splitLimits()
 	h.globalLimit(to)
 	h.clientLog(to)
-}
-
-// serveTargets adds the services behind routes. If they are too many, refusals and default routes are
-// kept first, and redirects last.
-func (h *haproxy) serveTargets(to *setup) {
-	if len(to.services)+len(h.targets) > state.MaxServices {
-		rank := map[*service]int{}
-		for _, s := range to.services {
-			for _, r := range s.routes {
-				if r.pattern == anyName || r.to.hasKeyword("respond") || r.to.hasKeyword("client_acl") {
-					rank[r.to] = -2
-				} else if len(r.to.servers) > 0 {
-					rank[r.to] = min(rank[r.to], -1)
-				}
-			}
-		}
-		slices.SortStableFunc(h.targets, func(a, b *service) int { return rank[a] - rank[b] })
-	}
-	for _, s := range h.targets {
-		to.serve(s, s.name, h.notes)
-	}
 }
 
 // leaveOut says once about all lines of a section why they are not in the new file.
@@ -80,6 +59,9 @@ func (h *haproxy) balance(s *service, p, back *proxy, port int) {
 	servers := back.backendServers()
 	h.settings(s, p, back)
 	for _, b := range servers {
+		if b.source != servers[0].source || b.slowStart != servers[0].slowStart {
+			h.notes.add(missing, b.at, "source, slowstart", "a service has one `source` and one `slow_start`: the last that a server names applies to all")
+		}
 		if b.max > 0 {
 			back.limited = append(back.limited, b.at)
 		}

@@ -48,7 +48,6 @@ func (h *haproxy) settings(s *service, p, back *proxy) {
 		}
 	}
 	if http, too := p.http(), back.http(); http || too {
-		h.forwarded(s, p, back)
 		h.requestSettings(s, p, back)
 		for _, one := range []*proxy{p, back} {
 			if one.http() && !p.sharesConnections(back) {

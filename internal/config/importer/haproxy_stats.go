@@ -50,9 +50,9 @@ func (h *haproxy) lostStatsPages() {
 			switch {
 			case !p.inFile || !p.http():
 			case s.arg(0) != "stats":
-				h.notes.add(danger, s.at, s.arg(2), pageIsForwarded+"add `metrics PORT`")
+				h.notes.add(missing, s.at, s.arg(2), pageIsForwarded+"add `metrics PORT`")
 			default:
-				h.notes.add(danger, s.at, "stats", pageIsForwarded+"add `web PORT`")
+				h.notes.add(missing, s.at, "stats", pageIsForwarded+"add `web PORT`")
 			}
 		}
 	}

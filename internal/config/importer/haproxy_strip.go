@@ -11,6 +11,7 @@ type strip struct {
 	bare     bool // it also applies to the prefix alone
 	midway   bool // and where the segment goes on behind the prefix
 	anywhere bool // and where the prefix is not at the start
+	doubles  bool // it leaves two slashes
 	loose    bool // and to other text: any character for a dot, another case, or the query
 }
 
@@ -21,7 +22,7 @@ var stripForms = func() (all []*regexp.Regexp) {
 		`replace-pathq? \^?` + prefix + slash + `\(\.\*\)\$? /\\1`,
 		`replace-pathq? \^?` + prefix + `(\(/\)\?|\(/\|\$\))\(\.\*\)\$? /\\2`,
 		`replace-pathq? \^?` + prefix + `\((/?)\.\*\)\$? \\1`,
-		`set-path %\[path,regsub\(\^` + prefix + `(?:` + slash + `,/|,),?\)\]`,
+		`set-(?:path %\[path|uri %\[url),regsub\(\^` + prefix + `(?:` + slash + `,/|,/?),?\)\]`,
 		`reqi?rep \^\(\[\^\\? :?\]\*\)\\? ` + prefix + slash + `\(\.\*\) \\1\\? /\\2`,
 	} {
 		all = append(all, regexp.MustCompile(`^`+form+`$`))
@@ -40,10 +41,13 @@ func (r *rule) readStrip(action string, args []string) bool {
 		default:
 			r.strip = &strip{prefix: m[1], bare: m[2] != "/", midway: m[2] != "/" && m[2] != "(/|$)", anywhere: strings.HasPrefix(args[0], "/")}
 			r.strip.loose = strings.Contains(m[1], ".") || action == "reqirep" || action == "replace-pathq" && r.strip.anywhere
+			if r.strip.doubles = strings.Contains(args[0], m[1]+",/"); r.strip.doubles {
+				r.note(missing, "servers now get /x where haproxy sent //x")
+			}
 			return true
 		}
 	}
-	r.note(danger, "`route NAME/PATH SERVICE strip` removes a prefix, and pen rewrites requests in no other way: let the servers do it")
+	r.note(blocking, "`route NAME/PATH SERVICE strip` removes a prefix, and pen rewrites requests in no other way: let the servers do it")
 	return false
 }
 
@@ -53,7 +57,7 @@ func (r *rule) cut(q *request) (lost string, exact bool) {
 	switch rest, found := strings.CutPrefix(q.path, r.strip.prefix); {
 	case found && (strings.HasPrefix(rest, "/") || rest == "" && r.strip.bare):
 		q.path = "/" + strings.TrimPrefix(rest, "/")
-		return r.strip.prefix, true
+		return r.strip.prefix, !r.strip.doubles
 	case found && r.strip.midway, r.strip.anywhere && (strings.Contains(rest, "*") || strings.Contains(rest, r.strip.prefix)):
 		r.report(missing, "`strip` removes whole segments from the start of a path, so /apps and /x/app/ stay as they are where /app/ does not")
 		return "", false

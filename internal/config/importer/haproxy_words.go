@@ -13,20 +13,20 @@ type treatment struct {
 
 // What is said about several words is the same text, so that it is said once.
 const (
-	noRules        = "`route NAME[/PATH] SERVICE` matches only names and paths: rewrite the rule with these, or give these servers a port of their own"
-	noChange       = "pen changes only headers, with `header`, and strips path prefixes: let the servers do the rest"
-	noAnswer       = "`respond` and `redirect to` give a fixed response for the names and paths of a `route`: let a web server do the rest"
-	noFilter       = "these requests get through now: a `route` to a service with `respond 403` refuses names and paths, and the servers must refuse the rest"
-	noAuth         = "pen has no HTTP authentication, so everybody gets through now: authenticate on the servers"
-	noRates        = "nobody is limited now: `client_conn_max N` and `client_rate N/SECONDS` limit the connections of each client"
-	noCookie       = "pen identifies a client by its address, so clients behind one address share a server; with `http`, `cookie NAME` tells browsers apart"
-	noErrorPages   = "with `http`, `error_page 503 FILE` is for clients that get no server: the file has only the body, without HTTP headers"
-	noMail         = "pen sends no mail: send alerts with `metrics` or `notify`"
-	byUnit         = "the systemd unit handles this"
-	byItself       = "pen does this automatically"
-	notNeeded      = "not needed with pen"
-	notReadingHTTP = "pen forwards requests unchanged"
-	noLog          = "log lines have a fixed set of keys: see access_log and http_log"
+	noRules      = "`route NAME[/PATH] SERVICE` matches only names and paths: rewrite the rule with these, or give these servers a port of their own"
+	noChange     = "pen changes only headers, with `header`, and strips path prefixes: let the servers do the rest"
+	noAnswer     = "`respond` and `redirect to` give a fixed response for the names and paths of a `route`: let a web server do the rest"
+	noFilter     = "the requests that it kept from the servers get through now; a `route` to a service with `respond 403` refuses names and paths, and the servers must refuse the rest"
+	noAuth       = "pen has no HTTP authentication, so everybody gets through now: authenticate on the servers"
+	noRates      = "nobody is limited now: `client_conn_max N` and `client_rate N/SECONDS` limit the connections of each client"
+	noCookie     = "pen identifies a client by its address, so clients behind one address share a server; with `http`, `cookie NAME` tells browsers apart"
+	noErrorPages = "with `http`, `error_page 503 FILE` is for clients that get no server: the file has only the body, without HTTP headers"
+	noMail       = "pen sends no mail: send alerts with `metrics` or `notify`"
+	byUnit       = "the systemd unit handles this"
+	byItself     = "pen does this automatically"
+	notNeeded    = "not needed with pen"
+	noEqual      = "pen has no such setting"
+	noLog        = "log lines have a fixed set of keys: see access_log and http_log"
 )
 
 func lost(text string, words ...string) map[string]treatment {
@@ -37,6 +37,12 @@ func dangerous(text string, words ...string) map[string]treatment {
 	return all(treatment{severity: danger, text: text}, words)
 }
 
+func protective(text string, words ...string) map[string]treatment {
+	return all(treatment{severity: blocking, text: text}, words)
+}
+
+// unneeded are words that change neither who is served, nor by whom, nor what is sent. A word
+// belongs here only if the manual of its program, or a comparison, shows that.
 func unneeded(text string, words ...string) map[string]treatment {
 	return all(treatment{severity: needless, text: text}, words)
 }
@@ -84,40 +90,34 @@ var proxyWords = merged(
 		"server-template": {translate: (*proxy).addServer},
 		"default-server":  {translate: func(p *proxy, s *statement) { p.defaultServers = append(p.defaultServers, s) }},
 		"log":             {translate: (*proxy).logTarget},
-		"monitor-uri":     {translate: (*proxy).addRule},
 		"acl":             {translate: func(p *proxy, s *statement) { p.lists[s.arg(1)] = append(p.lists[s.arg(1)], s) }},
-		"use_backend":     {translate: (*proxy).addRule},
 		"http-check":      {translate: (*proxy).addCheckRule},
 		"tcp-check":       {translate: (*proxy).addCheckRule},
 		"dispatch": {translate: func(p *proxy, s *statement) {
 			p.addServer(&statement{at: s.at, words: []word{{text: "server"}, {text: "dispatch"}, {text: s.arg(1), column: s.pos(1).Column}}})
 		}},
-		"stats":                  {translate: func(p *proxy, s *statement) { p.stats = append(p.stats, s) }},
-		"enabled":                {translate: func(p *proxy, s *statement) { delete(p.set, "disabled"); p.h.markTranslated(s.at) }},
-		"no":                     {translate: (*proxy).switchOff},
-		"contimeout":             {translate: renamed("timeout", "connect")},
-		"clitimeout":             {translate: renamed("timeout", "client")},
-		"srvtimeout":             {translate: renamed("timeout", "server")},
-		"tcp-request connection": {translate: (*proxy).addRule},
-		"tcp-request session":    {translate: (*proxy).addRule},
-		"tcp-request content":    {translate: (*proxy).addRule},
-		"http-request":           {translate: (*proxy).httpRequest},
-		"block":                  {translate: (*proxy).addRule},
-		"redirect":               {translate: (*proxy).addRule},
-		"errorfile":              {translate: (*proxy).errorFile},
-		"reqadd":                 {translate: (*proxy).oldHeader},
-		"rspadd":                 {translate: (*proxy).oldHeader},
-		"reqrep":                 {translate: (*proxy).oldRewrite},
-		"reqirep":                {translate: (*proxy).oldRewrite},
-		"http-response":          {translate: (*proxy).httpResponse},
-		"http-after-response":    {translate: (*proxy).httpResponse},
+		"stats":               {translate: func(p *proxy, s *statement) { p.stats = append(p.stats, s) }},
+		"enabled":             {translate: func(p *proxy, s *statement) { delete(p.set, "disabled"); p.h.markTranslated(s.at) }},
+		"no":                  {translate: (*proxy).switchOff},
+		"contimeout":          {translate: renamed("timeout", "connect")},
+		"clitimeout":          {translate: renamed("timeout", "client")},
+		"srvtimeout":          {translate: renamed("timeout", "server")},
+		"http-request":        {translate: (*proxy).httpRequest},
+		"errorfile":           {translate: (*proxy).errorFile},
+		"reqadd":              {translate: (*proxy).oldHeader},
+		"rspadd":              {translate: (*proxy).oldHeader},
+		"reqrep":              {translate: (*proxy).oldRewrite},
+		"reqirep":             {translate: (*proxy).oldRewrite},
+		"http-response":       {translate: (*proxy).httpResponse},
+		"http-after-response": {translate: (*proxy).httpResponse},
 	},
-	dangerous(noRules, "use-server", "force-persist", "ignore-persist", "use-fcgi-app", "tcp-request", "tcp-response", "option http_proxy"),
-	dangerous(noChange, "filter", "reqdel", "reqidel"),
-	lost(noChange, "rspdel", "rspidel", "rsprep", "rspirep",
-		"compression", "http-send-name-header", "unique-id-header", "unique-id-format", "option originalto"),
-	dangerous(noFilter, "reqdeny", "reqideny", "reqallow", "reqiallow", "reqpass", "reqipass", "reqtarpit", "reqitarpit", "rspdeny", "rspideny"),
-	dangerous(noRates, "rate-limit"),
+	all(treatment{translate: (*proxy).addRule}, []string{"monitor-uri", "use_backend", "tcp-request connection", "tcp-request session", "tcp-request content", "block", "redirect"}),
+	all(treatment{translate: (*proxy).namedHeader}, []string{"http-send-name-header", "unique-id-header", "option originalto", "option forwarded"}),
+	dangerous(noRules, "use-server", "force-persist", "ignore-persist", "use-fcgi-app", "option http_proxy"),
+	protective(noChange, "filter", "reqdel", "reqidel", "tcp-response", "rspdeny", "rspideny", "option checkcache", "option http-restrict-req-hdr-names", "option http-drop-request-trailers"),
+	lost(noChange, "rspdel", "rspidel", "rsprep", "rspirep", "compression", "filter compression", "filter cache", "unique-id-format"),
+	protective(noFilter, "tcp-request", "reqdeny", "reqideny", "reqallow", "reqiallow", "reqpass", "reqipass", "reqtarpit", "reqitarpit"),
+	protective(noRates, "rate-limit"),
 	dangerous("the `web` port has /healthz and /readyz", "monitor", "monitor-net"),
 	lost(noErrorPages, "errorloc", "errorloc302", "errorloc303", "errorfiles", "http-error"),
 	dangerous(noCookie, "appsession", "persist", "stick store-response", "stick"),
@@ -132,16 +132,10 @@ var proxyWords = merged(
 		"tcp-response inspect-delay"),
 	unneeded("connections stay open between requests, until `idle_timeout`", "option http-server-close", "option httpclose", "option forceclose", "timeout http-keep-alive"),
 	unneeded("a client has 10 s for the head of a request", "timeout http-request"),
-	unneeded(notReadingHTTP, "option http-keep-alive", "option http-pretend-keepalive",
-		"option http-no-delay", "option http-tunnel", "option prefer-last-server", "option http-use-htx", "option http-ignore-probes", "option http-buffer-request",
-		"option accept-invalid-http-request", "option accept-invalid-http-response", "option accept-unsafe-violations-in-http-request",
-		"option accept-unsafe-violations-in-http-response", "option http-use-proxy-header", "option h1-case-adjust-bogus-client",
-		"option h1-case-adjust-bogus-server", "option disable-h2-upgrade", "option http-restrict-req-hdr-names", "option idle-close-on-response",
-		"option checkcache", "option http-drop-request-trailers", "option http-drop-response-trailers",
-		"max-keep-alive-queue", "option httpslog"),
-	unneeded(notNeeded, "timeout client-fin", "timeout server-fin", "timeout client-hs", "timeout tarpit", "description", "id", "fullconn", "bind-process", "guid", "option abortonclose", "option nolinger", "option independent-streams",
-		"max-session-srv-conns", "clitcpka-cnt", "clitcpka-idle", "clitcpka-intvl", "srvtcpka-cnt", "srvtcpka-idle", "srvtcpka-intvl",
-		"dynamic-cookie-key", "load-server-state-from-file", "server-state-file-name", "external-check", "hash-balance-factor", "hash-preserve-affinity"),
+	lost("pen refuses invalid HTTP", "option accept-invalid-http-request", "option accept-invalid-http-response"),
+	lost(noEqual, "option http-buffer-request", "option nolinger", "hash-balance-factor", "load-server-state-from-file", "timeout client-fin", "timeout server-fin"),
+	unneeded(notNeeded, "option http-keep-alive", "option http-pretend-keepalive", "option http-no-delay", "option prefer-last-server", "option http-use-htx", "option http-ignore-probes",
+		"timeout tarpit", "description", "id", "fullconn", "bind-process", "option abortonclose", "dynamic-cookie-key", "server-state-file-name", "external-check"),
 )
 
 func merged(parts ...map[string]treatment) map[string]treatment {

@@ -1,8 +1,8 @@
 package importer
 
 import (
+	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,10 +15,12 @@ type check struct {
 	at       config.Pos
 	words    []string // behind `health`
 	interval float64  // seconds; 0: as pen does
+	fast     float64  // the interval while the verdict is changing
 	timeout  float64
 	rise     int
 	fall     int
 	port     int
+	ownPorts bool // each server names its own, and port is one of them
 	host     string
 	tls      bool // the source asks over TLS
 	user     string
@@ -46,10 +48,15 @@ func (c *check) say(s *service) {
 		}
 	}
 	number("health_interval", c.interval)
+	if c.rise > 1 || c.fall > 1 {
+		number("health_fast_interval", cmp.Or(c.fast, c.interval))
+	}
 	number("health_timeout", c.timeout)
 	number("health_rise", float64(c.rise))
 	number("health_fall", float64(c.fall))
-	number("health_port", float64(c.port))
+	if !c.ownPorts {
+		number("health_port", float64(c.port))
+	}
 	if c.host != "" {
 		s.say(c.at, "health_host", c.host)
 	}
@@ -61,18 +68,6 @@ func (c *check) say(s *service) {
 	}
 	s.say(c.at, "health_all_down", "refuse")
 }
-
-// repeats returns the value of fall or rise with which pen takes as long for its verdict as count
-// checks that are the given seconds apart. After an unexpected result pen checks four times per
-// interval.
-func repeats(count int, apart, interval float64) int {
-	if count <= 1 || interval <= 0 {
-		return count
-	}
-	return int(min(math.Round(4*float64(count-1)*apart/interval)+1, maxRepeats))
-}
-
-const maxRepeats = 1000
 
 // onlyConnects reports whether the check finds no more than a client's connect would.
 func (c *check) onlyConnects() bool { return c.words[0] == "tcp" && c.port == 0 }
@@ -92,7 +87,7 @@ func (s *service) spareMySQL() {
 	if i < 0 || s.lines[i].words[1] != "tcp" {
 		return
 	}
-	mysql := len(s.servers) > 0 && !slices.ContainsFunc(s.servers, func(v server) bool { return v.port != 3306 })
+	mysql := len(s.servers) > 0 && !slices.ContainsFunc(s.servers, func(v server) bool { return cmp.Or(v.healthPort, v.port) != 3306 })
 	if port := s.value("health_port"); port == "3306" || port == "" && mysql {
 		s.lines[i].words = []string{"health", "mysql"}
 	}

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -42,10 +43,18 @@ func translated(t testing.TB, sources ...*source) (file, notes string, complete 
 	return string(files[0].Text), report.String(), n.Complete()
 }
 
+var unresolved = regexp.MustCompile(`(?m)^UNRESOLVED .*\n`)
+
 // checked returns the settings of a new file, which has to pass `pen --check` apart from the machine.
-// It may lack what no source has named: the nodes, or anything to listen on.
+// Its UNRESOLVED lines are deleted first. It may lack what no source has named: the nodes, or anything to listen on.
 func checked(t testing.TB, file string) *state.View {
 	t.Helper()
+	if resolved := unresolved.ReplaceAllString(file, ""); resolved != file {
+		if _, err := config.ParseReader("pen.conf", strings.NewReader(file)); err == nil || !strings.Contains(err.Error(), "delete the line") {
+			t.Errorf("got %v, want a refusal of\n%s", err, file)
+		}
+		file = resolved
+	}
 	statements, err := config.ParseReader("pen.conf", strings.NewReader(file))
 	if err != nil {
 		t.Fatalf("%v in\n%s", err, file)

@@ -132,7 +132,7 @@ func (k *keepalived) globalDefs(b *block) {
 		case name == "script_user":
 			k.markTranslated(s.at)
 		case name == "vrrp_strict":
-			k.say(danger, s, name, acceptsAll)
+			k.say(blocking, s, name, acceptsAll)
 		case name == "notification_email":
 			k.say(missing, s, name, noMail)
 		case strings.Contains(name, "notify_fifo"), strings.HasSuffix(name, "_script"), name == "enable_traps", strings.HasPrefix(name, "enable_snmp"):

@@ -31,6 +31,18 @@ func (k *keepalived) mentionsBalancer(text string) bool {
 	return namesPen.MatchString(text) || len(k.haproxy) > 0 && strings.Contains(text, "haproxy")
 }
 
+var (
+	namesKeepalived = regexp.MustCompile(`(?i)\bkeepalived?(\.(service|pid|data|json))?($|[^\w/.-])|keepalived/\w+\.pid`)
+	inertText       = regexp.MustCompile(`(?m)^\s*#.*|/etc/keepalived\b`)
+)
+
+// mentionsKeepalived reports whether a script may stop keepalived, or ask for its state.
+func mentionsKeepalived(text string) bool {
+	return namesKeepalived.MatchString(inertText.ReplaceAllString(text, ""))
+}
+
+const stopsKeepalived = "stopping keepalived no longer moves the addresses, so a tracked program must report a failure with `exit 1`"
+
 // processTest matches a command that only asks whether a program runs, and has its name as a group.
 var processTest = regexp.MustCompile(`^(?:\S*/)?` +
 	`(?:(?:killall|pkill)(?: +-[qx])* +-0|pidof|pgrep|service|systemctl(?: +-q| +--quiet)? +(?:is-active|status))` +
@@ -78,7 +90,12 @@ func (k *keepalived) withoutBalancer(b *block, argv []string) []string {
 	case k.mentionsBalancer(text), lost:
 		k.notes.add(danger, b.at, b.subject(2), "it refers to the old balancer: if it fails without that, no node takes the addresses")
 	case !found && len(k.haproxy) > 0 && path.IsAbs(file) && !onlyAsksNetwork(rest):
-		k.notes.add(danger, b.at, b.subject(2), "the program cannot be read here: if it fails without haproxy, no node takes the addresses")
+		k.notes.add(danger, b.at, b.subject(2), "the program cannot be read here: if it fails without haproxy, no node takes the addresses; "+stopsKeepalived)
+	case !found && !onlyAsksNetwork(rest) && strings.ContainsAny(file, "/."):
+		k.notes.add(missing, b.at, b.subject(2), "the program cannot be read here: "+stopsKeepalived)
+	}
+	if mentionsKeepalived(text) {
+		k.notes.add(danger, b.at, b.subject(2), "it refers to keepalived: "+stopsKeepalived)
 	}
 	return rest
 }

@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,16 +11,9 @@ func isCheck(b *block) bool {
 	return strings.HasSuffix(b.arg(0), "_CHECK") || b.arg(0) == "HTTP_GET" || b.arg(0) == "SSL_GET"
 }
 
-// serverCheck is a check with the way in which keepalived repeats it after a failure.
-type serverCheck struct {
-	check
-	retries int
-	delay   float64 // seconds before each; 0: the interval
-}
-
 // checks are what is asked of a service's servers: of all the same.
 func (k *keepalived) checks(s *service, b *block) {
-	var first *serverCheck
+	var first *check
 	var unchecked []*block
 	interval := 60.0 // the default of keepalived
 	for _, w := range b.inner {
@@ -52,7 +44,7 @@ func (k *keepalived) checks(s *service, b *block) {
 				first = &one
 				k.rest(c)
 			case slices.Equal(first.words, one.words) && first.port == one.port && first.host == one.host:
-				if one.retries != first.retries || one.delay != first.delay || one.timeout != first.timeout {
+				if one.fall != first.fall || one.fast != first.fast || one.timeout != first.timeout {
 					k.notes.add(missing, c.at, "retry, delay_before_retry, connect_timeout", checkedAlike)
 				}
 				k.rest(c)
@@ -63,8 +55,6 @@ func (k *keepalived) checks(s *service, b *block) {
 	}
 	if first != nil {
 		first.interval = interval
-		// However long the interval is, a server that had a second chance keeps it.
-		first.fall = max(repeats(first.retries+1, cmp.Or(first.delay, interval), interval), min(first.retries+1, 2))
 		first.say(s)
 		for _, w := range unchecked {
 			first.unchecked(k.notes, w.at)
@@ -86,19 +76,19 @@ func (k *keepalived) rest(b *block) {
 var inheritedByChecks = words("virtualhost connect_timeout retry delay_before_retry")
 
 // check reads one, with what the blocks around it say, outermost first.
-func (k *keepalived) check(b *block, around ...*block) (c serverCheck, ok bool) {
-	c.at, c.timeout, c.retries, c.delay = b.at, 5, 1, 1 // the defaults of keepalived
+func (k *keepalived) check(b *block, around ...*block) (c check, ok bool) {
+	c.at, c.timeout, c.rise, c.fall, c.fast = b.at, 5, 1, 2, 1 // the defaults of keepalived
 	switch b.arg(0) {
 	case "TCP_CHECK":
 		c.words = []string{"tcp"}
 	case "SMTP_CHECK":
 		c.words = []string{"smtp"}
 	case "DNS_CHECK":
-		c.words, c.retries, c.delay = []string{"dns", "."}, 3, 0
+		c.words, c.fall, c.fast = []string{"dns", "."}, 4, 0
 	case "HTTP_GET":
-		c.words, c.delay = []string{"http", "/", "200-299"}, 3
+		c.words, c.fast = []string{"http", "/", "200-299"}, 3
 	case "SSL_GET":
-		c.words, c.delay = []string{"https", "/", "200-299"}, 3
+		c.words, c.fast = []string{"https", "/", "200-299"}, 3
 	default:
 		return c, false
 	}
@@ -117,7 +107,7 @@ func (k *keepalived) check(b *block, around ...*block) (c serverCheck, ok bool) 
 // wordsOfOneCheck say to which kind of check they belong.
 var wordsOfOneCheck = map[string]string{"path": "http", "status_code": "http", "name": "dns"}
 
-func (k *keepalived) checkWords(c *serverCheck, words []*block) {
+func (k *keepalived) checkWords(c *check, words []*block) {
 	asked := false
 	for _, w := range words {
 		if !strings.HasPrefix(c.words[0], wordsOfOneCheck[w.arg(0)]) {
@@ -150,10 +140,10 @@ func (k *keepalived) checkWords(c *serverCheck, words []*block) {
 			if n, err := strconv.ParseUint(w.arg(1), 10, 16); err != nil {
 				k.notes.mistake(w.pos(1), "%s %q is not a number", w.arg(0), w.arg(1))
 			} else {
-				c.retries = int(n)
+				c.fall = int(n) + 1
 			}
 		case "delay_before_retry":
-			c.delay = k.seconds(w)
+			c.fast = k.seconds(w)
 		case "warmup", "alpha", "http_protocol", "enable_sni", "helo_name", "fast_recovery", "log_all_failures":
 			k.say(needless, w, w.arg(0), byItself)
 		default:

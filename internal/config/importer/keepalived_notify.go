@@ -62,7 +62,11 @@ func (k *keepalived) hookCommand(s *block) (command string, named []string) {
 	case len(named) > 0 && named[0] != "root":
 		k.notes.add(missing, s.at, s.arg(0), "the words after the program name a user and a group: arguments belong inside the quotes")
 	}
-	if script, _ := scriptText(programOf(argvOf(command))); k.mentionsBalancer(command + "\n" + script) {
+	script, _ := scriptText(programOf(argvOf(command)))
+	if mentionsKeepalived(command + "\n" + script) {
+		k.notes.add(danger, s.at, s.arg(0), "it refers to keepalived: "+stopsKeepalived)
+	}
+	if k.mentionsBalancer(command + "\n" + script) {
 		k.notes.add(danger, s.at, s.arg(0), "it refers to the old balancer: make sure that it neither starts that one nor stops pen")
 	}
 	if k.warnOfShell(s, command); !needsShell(command) {

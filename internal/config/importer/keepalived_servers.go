@@ -16,7 +16,7 @@ var virtualWords = merged(
 	dangerous("a service stays up as long as one server is available", "quorum", "quorum_up", "quorum_down"),
 	lost("clients are identified by their full address", "persistence_granularity", "persistence_engine"),
 	lost("pen does not rewrite packets", "flag-1", "flag-2", "flag-3", "sh-port", "sh-fallback", "mh-port", "mh-fallback"),
-	unneeded(notNeeded, "ops", "ip_family", "inhibit_on_failure", "hashed", "nat_mask"),
+	unneeded(notNeeded, "ip_family", "inhibit_on_failure", "hashed", "nat_mask"),
 )
 
 // virtualServer takes a service of the kernel's balancer (LVS) over.

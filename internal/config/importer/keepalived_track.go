@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"path"
 	"regexp"
 	"slices"
@@ -235,20 +236,19 @@ func (k *keepalived) trackPace() {
 		p.interval, p.timeout = min(p.interval, o.interval), max(p.timeout, o.timeout)
 	}
 	for _, o := range k.paces {
-		p.rise = max(p.rise, float64(repeats(int(o.rise), o.interval, p.interval)))
-		p.fall = max(p.fall, float64(repeats(int(o.fall), o.interval, p.interval)))
-	}
-	if p.fall > 1 {
-		k.notes.add(missing, at, "fall", fmt.Sprintf("pen repeats a failed check four times as fast, so `track_fall %.0f` allows a failure the same time; "+
-			"a program that hangs now takes %.0f s to count as down, unless you lower `track_timeout`", p.fall, p.timeout+(p.fall-1)*max(p.timeout, p.interval/4)))
+		p.rise = max(p.rise, math.Ceil((o.rise-1)*(o.interval/p.interval))+1)
+		p.fall = max(p.fall, math.Ceil((o.fall-1)*(o.interval/p.interval))+1)
 	}
 	if p.rise > 1 {
-		k.notes.add(missing, at, "rise", fmt.Sprintf("`track_rise` also applies at the start, where a node now waits %.4g s before it can take the addresses", (p.rise-1)*p.interval/4))
+		k.notes.add(missing, at, "rise", fmt.Sprintf("`track_rise` also applies at the start, where a node now waits %.4g s before it can take the addresses", (p.rise-1)*p.interval))
 	}
-	for _, s := range []struct {
-		word  string
-		value float64
-	}{{"track_interval", p.interval}, {"track_timeout", p.timeout}, {"track_rise", p.rise}, {"track_fall", p.fall}} {
-		k.to.tracks = append(k.to.tracks, line{at, []string{s.word, strconv.FormatFloat(s.value, 'f', -1, 64)}})
+	say := func(word string, value float64) {
+		k.to.tracks = append(k.to.tracks, line{at, []string{word, strconv.FormatFloat(value, 'f', -1, 64)}})
+	}
+	say("track_interval", p.interval)
+	say("track_timeout", p.timeout)
+	say("track_rise", p.rise)
+	if say("track_fall", p.fall); p.rise > 1 || p.fall > 1 {
+		say("track_fast_interval", p.interval)
 	}
 }

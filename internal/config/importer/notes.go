@@ -17,11 +17,12 @@ const (
 	mistake  severity = iota // what the source says can not be read
 	missing                  // the new file does not have it
 	needless                 // nothing is lost without it
-	danger                   // traffic goes elsewhere, or what was refused gets in
+	danger                   // traffic goes elsewhere
+	blocking                 // what was kept from the servers could reach them, so pen refuses the new file
 )
 
 func (s severity) String() string {
-	return [...]string{config.SeverityError, config.SeverityWarning, "note", "danger"}[s]
+	return [...]string{config.SeverityError, config.SeverityWarning, "note", "danger", "danger"}[s]
 }
 
 // Notes are what is to be said about lines of the source. What is the same for several lines is
@@ -77,7 +78,7 @@ func (n *Notes) add(s severity, at config.Pos, subject, text string) {
 	} else {
 		at = lineOf(at)
 	}
-	if s == danger {
+	if s >= danger {
 		n.dangers = append(n.dangers, remark{s, at, subject, text})
 	}
 	o := n.byText[key]
@@ -142,6 +143,9 @@ func (o *note) String() string {
 			subjects, more = subjects[:maxSubjects], " and others"
 		}
 		text = strings.Join(subjects, ", ") + more + ": " + text
+	}
+	if o.severity == blocking {
+		text += "; pen refuses the file until you delete its " + config.Unresolved + " line"
 	}
 	if rest := lineRanges(o.at[1:]); rest != "" {
 		text += " (also " + rest + ")"

@@ -18,6 +18,7 @@ type entry struct {
 	line
 	service string // empty: the head of the file
 	comment string
+	blocks  bool // the comment is written as a line that pen refuses
 }
 
 // Comment adds a comment line.
@@ -39,32 +40,36 @@ func (o outline) withDangers(dangers []remark) (all outline) {
 	type comment struct {
 		after         int // -1: at the top
 		subject, text string
+		line          int // of a blocking one: each needs its own decision
 	}
-	after, seen := map[int][]string{}, map[comment]bool{}
+	after, seen := map[int][]remark{}, map[comment]bool{}
 	for _, d := range slices.SortedStableFunc(slices.Values(dangers), func(a, b remark) int { return comparePos(a.at, b.at) }) {
-		c := comment{-1, d.subject, d.text}
+		c := comment{-1, d.subject, d.text, 0}
+		if d.severity == blocking {
+			c.line = d.at.Line
+		}
 		if i, exact := slices.BinarySearchFunc(origins, d.at, comparePos); exact {
 			c.after = first[d.at]
 		} else if i > 0 && origins[i-1].File == d.at.File {
 			c.after = first[origins[i-1]]
 		}
 		if !seen[c] {
-			after[c.after], seen[c] = append(after[c.after], d.comment()), true
+			after[c.after], seen[c] = append(after[c.after], d), true
 		}
 	}
-	for _, text := range after[-1] {
-		all.Comment("", text)
+	for _, d := range after[-1] {
+		all = append(all, d.entry(""))
 	}
 	for i, e := range o {
 		all = append(all, e)
-		for _, text := range after[i] {
-			all.Comment(e.service, text)
+		for _, d := range after[i] {
+			all = append(all, d.entry(e.service))
 		}
 	}
 	return all
 }
 
-func (r remark) comment() string {
+func (r remark) entry(service string) entry {
 	place := filepath.Base(r.at.File)
 	if r.at.Line > 0 {
 		place += fmt.Sprintf(":%d", r.at.Line)
@@ -72,13 +77,18 @@ func (r remark) comment() string {
 	if r.subject != "" {
 		place += ": " + r.subject
 	}
-	return "DANGER " + place + ": " + r.text
+	if r.severity == danger {
+		place = "DANGER " + place
+	}
+	return entry{service: service, comment: place + ": " + r.text, blocks: r.severity == blocking}
 }
 
 func (o outline) text() []byte {
 	var draft config.Draft
 	for _, e := range o {
-		if e.words == nil {
+		if e.blocks {
+			draft.Block(e.service, e.comment)
+		} else if e.words == nil {
 			draft.Comment(e.service, e.comment)
 		} else {
 			_ = draft.Add(e.service, e.words...) // writer.add has tried it

@@ -81,6 +81,7 @@ type server struct {
 	name       string
 	address    string // or a path
 	port       int
+	healthPort int
 	max        int
 	weight     int // or noWeight
 	prio       int
@@ -195,6 +196,7 @@ func (s *server) words(number int) []string {
 	pair(s.max > 0, "max", s.max)
 	pair(s.weight >= 0, "weight", s.weight)
 	pair(s.prio > 0, "prio", s.prio)
+	pair(s.healthPort > 0, "health_port", s.healthPort)
 	pair(s.maintained, "state", "maint")
 	pair(s.drained && !s.maintained, "state", "drain")
 	if s.backup {

@@ -46,7 +46,7 @@ func (w *writer) setup(s *setup) {
 				}
 				w.add(service.name, line{r.at, words})
 			} else {
-				notes.add(danger, r.at, "", "the service for this rule is not in the new file, so its clients take another route")
+				notes.add(blocking, r.at, "", "the service for this rule is not in the new file, so its clients take another route")
 			}
 		}
 	}
@@ -74,9 +74,12 @@ func (w *writer) add(service string, l line) {
 
 // leaveOut reports a line that pen refuses.
 func (w *writer) leaveOut(l line, why string) {
-	severity := danger
-	if l.words[0] == "web" || l.words[0] == "ssl_alpn" {
+	severity := blocking
+	switch l.words[0] {
+	case "web", "ssl_alpn":
 		severity = missing
+	case "serve_standby", "server", "listen":
+		severity = danger
 	}
 	w.notes.add(severity, l.at, "", fmt.Sprintf("%q is left out, because pen refuses it: %s", strings.Join(l.words, " "), why))
 }
