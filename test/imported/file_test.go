@@ -13,6 +13,7 @@ import (
 // balancer's address and BLOCK. for the network of the servers.
 type file struct {
 	*rand.Rand
+	rare     *rand.Rand // see rareRules
 	lines    []line
 	binds    []bind
 	backends []*backend
@@ -81,7 +82,7 @@ func (f *file) inAnyOrder(steps []func()) {
 }
 
 func newFile(seed uint64) *file {
-	f := &file{Rand: rand.New(rand.NewPCG(seed, 0))}
+	f := &file{Rand: rand.New(rand.NewPCG(seed, 0)), rare: rand.New(rand.NewPCG(seed, 1))}
 	f.mode = pick(f, "http", "http", "http", "tcp")
 	f.backendMode = pick(f, f.mode, f.mode, f.mode, "http")
 	for i := range 1 + f.IntN(3) {
@@ -106,6 +107,7 @@ func newFile(seed uint64) *file {
 			}
 		}
 		f.inAnyOrder(steps)
+		f.rareRules()
 	}
 	return f
 }
@@ -149,6 +151,7 @@ func (f *file) frontend() []*backend {
 	if f.mode == "http" && f.oneIn(12) {
 		f.add(func(r request) bool { return r.path == "/ping" }, everything, "monitor-uri /ping")
 	}
+	f.rareRules()
 	f.inAnyOrder(steps)
 	if f.mode == "tcp" && len(f.backends) > 1 {
 		f.add(never, nothing, "tcp-request inspect-delay 1m")

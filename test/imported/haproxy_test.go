@@ -52,7 +52,7 @@ func TestHaproxy(t *testing.T) {
 				}
 			}()
 			j.site = newSite(t, newFile(seed))
-			j.warnings = warningsIn(j.report)
+			j.warnings = warningsIn(j.report, j.imported)
 			j.play()
 			worst = j.conclude()
 		})
@@ -132,7 +132,7 @@ func (j *judge) compareChoice(p *probe) {
 		j.recordChoice(p, want > 0 || got == 0, "returning clients that leave a healthy server", want, got)
 	}
 	most := 600
-	if j.excused(p.request, p.backend.name, server) {
+	if j.excused(p.request, p.backend.name, server, warned) {
 		most = 40 // more clients could not fail the test
 	}
 	shares, alike := [2]map[string]int{{}, {}}, false

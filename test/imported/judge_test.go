@@ -46,7 +46,7 @@ func (o outcome) unserved() bool { return o[status] == "503" || o[status] == "cl
 // the manual lists are tolerated.
 var harmlessDifferences = map[string]func(difference) bool{
 	"forwarded headers": func(d difference) bool {
-		asks := func(l line) bool { return slices.Equal(l.affects, forwarding) }
+		asks := func(l line) bool { return strings.Contains(l.text, "if-none") }
 		return slices.Contains(forwarding, d.aspect) && d.want[d.aspect] == "" && slices.ContainsFunc(d.lines, asks)
 	},
 	"own responses": func(d difference) bool {
@@ -93,22 +93,40 @@ type judge struct {
 	complaints []string
 }
 
+// A level is how strongly the import has pointed to a line.
+type level int
+
+const (
+	warned level = iota
+	dangerous
+	blocked // by an UNRESOLVED line
+)
+
 type warning struct {
-	line   int
-	danger bool
+	line  int
+	level level
 }
+
+var unresolvedLine = regexp.MustCompile(`(?m)^UNRESOLVED old\.cfg:(\d+): .*\n`)
 
 var warningLine = regexp.MustCompile(`(?m)^old\.cfg:(\d+): (warning|danger): .*?(?: \(also lines? ([-\d, ]+)\))?$`)
 
-func warningsIn(report string) (all []warning) {
+// otherSpelling matches the warnings that may excuse another backend, as the manual says.
+var otherSpelling = regexp.MustCompile(`are case-sensitive|takes the longer pattern`)
+
+func warningsIn(report, imported string) (all []warning) {
+	for _, m := range unresolvedLine.FindAllStringSubmatch(imported, -1) {
+		all = append(all, warning{must(strconv.Atoi(m[1])), blocked})
+	}
 	for _, m := range warningLine.FindAllStringSubmatch(report, -1) {
-		if strings.Contains(m[0], "warning: fall: ") {
-			continue // about timing, which is not compared
+		l := warned
+		if m[2] == "danger" || otherSpelling.MatchString(m[0]) {
+			l = dangerous
 		}
 		for lines := range strings.FieldsSeq(m[1] + " " + strings.ReplaceAll(m[3], ",", "")) {
 			first, last, _ := strings.Cut(lines, "-")
 			for n := must(strconv.Atoi(first)); n <= must(strconv.Atoi(cmp.Or(last, first))); n++ {
-				all = append(all, warning{n, m[2] == "danger"})
+				all = append(all, warning{n, l})
 			}
 		}
 	}
@@ -116,15 +134,35 @@ func warningsIn(report string) (all []warning) {
 }
 
 // excused reports whether the import has warned about a line that can affect this aspect of this
-// request. backend is where haproxy has sent the request, if anywhere. Only a danger excuses
-// another destination.
-func (j *judge) excused(r request, backend string, a aspect) bool {
+// request. backend is where haproxy has sent the request, if anywhere.
+func (j *judge) excused(r request, backend string, a aspect, least level) bool {
 	return slices.ContainsFunc(j.warnings, func(w warning) bool {
 		l := j.lines[w.line-1]
 		passes := l.backend == nil || l.backend.name == backend || backend == "" && l.backend.reached(r)
-		passes = passes || slices.Contains(forwarding, a) // pen has one mode for all routes
-		return passes && l.reaches(r) && slices.Contains(l.affects, a) && (w.danger || a != destination)
+		passes = passes || strings.Contains(l.text, "if-none") // pen has one mode for all routes
+		return passes && l.reaches(r) && slices.Contains(l.affects, a) && w.level >= least
 	})
+}
+
+var (
+	refusal = regexp.MustCompile(`^(4..|302 ` + loginPage + `)$`)
+	forgery = regexp.MustCompile(`client|192\.0\.2\.9|forged`)
+)
+
+// needs returns the level that excuses a difference, and a name for its kind.
+func (d difference) needs(r request) (level, string) {
+	refused := refusal.MatchString(d.want[status]) || d.want[status] == "closed" && d.mode == "http"
+	// Such a client gains nothing, since it could have sent its Host as the SNI name.
+	bySNI := r.tls && r.sni != r.name() && strings.Contains(d.text("", ""), "ssl_fc_sni")
+	switch {
+	case d.aspect == destination && refused && !bySNI:
+		return blocked, "a refused request gets in"
+	case d.aspect == destination:
+		return dangerous, string(d.aspect)
+	case forgery.MatchString(d.got[d.aspect]) && !forgery.MatchString(d.want[d.aspect]):
+		return blocked, "forged " + string(d.aspect)
+	}
+	return warned, string(d.aspect)
 }
 
 // compare judges one request.
@@ -133,16 +171,17 @@ func (j *judge) compare(r request, want, got, respelled outcome) {
 	worst := same
 	for _, a := range everything {
 		d := difference{j.file, a, want, got, respelled}
-		switch {
-		case want[a] == got[a]:
+		if want[a] == got[a] {
 			continue
+		}
+		switch least, kind := d.needs(r); {
 		case slices.ContainsFunc(j.tolerated, func(is func(difference) bool) bool { return is(d) }):
 			worst = max(worst, harmless)
-		case j.excused(r, want[destination], a), respelled != nil && j.excused(r, respelled[destination], a):
+		case j.excused(r, want[destination], a, least), respelled != nil && j.excused(r, respelled[destination], a, least):
 			worst = max(worst, excused)
 		default:
 			worst = different
-			j.complain(string(a), fmt.Sprintf("haproxy %q (%s), pen %q (%s), for %+v", want[a], want[status], got[a], got[status], r))
+			j.complain(kind, fmt.Sprintf("haproxy %q (%s), pen %q (%s), for %+v", want[a], want[status], got[a], got[status], r))
 		}
 		if a == destination || a == status {
 			break // the other aspects follow from these
@@ -156,7 +195,7 @@ func (j *judge) recordChoice(p *probe, alike bool, what string, want, got any) {
 	switch {
 	case alike:
 		j.tally[same]++
-	case j.excused(p.request, p.backend.name, server):
+	case j.excused(p.request, p.backend.name, server, warned):
 		j.tally[excused]++
 	default:
 		j.tally[different]++

@@ -68,7 +68,13 @@ func newSite(t *testing.T, f *file) *site {
 
 	rig.WriteFile(t, s.dir, "old.cfg", f.text(s.pen.front, s.block.Prefix))
 	s.imported, s.report = runPen(t, s.dir, 1, "--import", "old.cfg")
-	rig.WriteFile(t, s.dir, "pen.conf", "metrics "+s.pen.statistics+"\n"+s.imported)
+	if unresolvedLine.MatchString(s.imported) {
+		rig.WriteFile(t, s.dir, "pen.conf", s.imported)
+		if out, errs := runPen(t, s.dir, 2, rig.AsRoot("--check", "-F", "pen.conf")...); !strings.Contains(out+errs, "delete the line") {
+			t.Errorf("--check does not refuse an UNRESOLVED line:\n%s%s", out, errs)
+		}
+	}
+	rig.WriteFile(t, s.dir, "pen.conf", "metrics "+s.pen.statistics+"\n"+unresolvedLine.ReplaceAllString(s.imported, ""))
 	runPen(t, s.dir, 0, rig.AsRoot("--check", "-F", "pen.conf")...)
 	s.pen.Process = rig.Start(t, s.dir, pen(t), rig.AsRoot("-f", "-F", "pen.conf")...)
 	s.await(s.pen, func() bool { return strings.Contains(s.pen.Stderr(), "pen serves") })

@@ -127,6 +127,10 @@ func (r request) exchange(front string, o outcome) error {
 	}
 	defer response.Body.Close()
 	o[status] = strings.TrimSpace(fmt.Sprint(response.StatusCode, " ", response.Header.Get("Location")))
+	if response.StatusCode == http.StatusCreated { // only rules with a body have this status
+		body, _ := io.ReadAll(response.Body)
+		o[status] += " " + list(response.Header, "Content-Type") + " " + string(body)
+	}
 	o[responseHeader] = list(response.Header, "X-Mark")
 	o[cookie], _, _ = strings.Cut(response.Header.Get("Set-Cookie"), ";")
 	if seen := response.Header.Get("X-Seen"); seen != "" {

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"slices"
 	"strings"
 
 	"pen/internal/config"
@@ -17,12 +18,7 @@ type condition struct {
 
 // met reports whether the lines here count.
 func (c *conditions) met() bool {
-	for _, o := range c.open {
-		if !o.met {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(c.open, func(o condition) bool { return !o.met })
 }
 
 // directive carries out a line that begins with a dot, and reports whether s is one.
@@ -41,7 +37,6 @@ func (c *conditions) directive(h *haproxy, s *statement) bool {
 		c.open = append(c.open, condition{at: s.pos(0), met: met, taken: met})
 	case ".elif":
 		last := &c.open[len(c.open)-1]
-		last.met = false
 		last.met = !last.taken && h.holds(s)
 		last.taken = last.taken || last.met
 	case ".else":

@@ -53,7 +53,7 @@ func newFrontend(to *setup, p *proxy, listeners []listener) *frontend {
 	f.admission, f.routing = splitAt(p.rules, firstRouting)
 	hasTCP := slices.ContainsFunc(p.rules, func(r *rule) bool { return r.to != nil && len(r.to.servers) > 0 && !r.to.http() })
 	hasHTTP := slices.ContainsFunc(p.rules, func(r *rule) bool { return r.to != nil && r.to.http() })
-	p.reads = p.http() || (hasHTTP && !hasTCP || f.looksAt[ofHost] && !f.looksAt[ofHello]) && !f.looksAt[ofSNI] && !f.looksAt[ofPassedSNI]
+	p.reads = p.http() || hasHTTP && (!hasTCP || f.looksAt[ofHost] && !f.looksAt[ofHello]) && !f.looksAt[ofSNI] && !f.looksAt[ofPassedSNI]
 	return f
 }
 

@@ -32,7 +32,8 @@ func modelTests() (all []modelTest) {
 		}
 	}
 	add("hdr(host)", "a.org www.a.org", func(v visit, s string) bool { return v.host == s })
-	add("hdr_end(host)", ".org .a.org", func(v visit, s string) bool { return strings.HasSuffix(v.host, s) })
+	add("hdr_end(host)", ".org .a.org a.org", func(v visit, s string) bool { return strings.HasSuffix(v.host, s) })
+	add("hdr_beg(host)", "www. a x.a", func(v visit, s string) bool { return strings.HasPrefix(v.host, s) })
 	add("path", "/ /a /a/", func(v visit, s string) bool { return v.path == s })
 	add("path_beg", "/a /a/ /a/b /a.p", func(v visit, s string) bool { return strings.HasPrefix(v.path, s) })
 	add("path_end", ".php /b /", func(v visit, s string) bool { return strings.HasSuffix(v.path, s) })
@@ -68,13 +69,10 @@ func serverFor(file string, view *state.View, v visit) string {
 	for pattern, route := range front.Routes {
 		name, text := state.SplitPattern(pattern)
 		path := state.ParsePath(text)
-		if name != v.host && (name[0] != '*' || !strings.HasSuffix(v.host, name[1:])) || !path.Matches([]byte(v.path)) {
+		if !state.NameMatches(name, v.host) || !path.Matches([]byte(v.path)) {
 			continue
 		}
-		if name == v.host {
-			name = "exactly " + name
-		}
-		if cmp.Or(len(bestName)-len(name), path.Compare(bestPath)) < 0 {
+		if bestName == "" || cmp.Or(state.CompareNames(name, bestName), path.Compare(bestPath)) < 0 {
 			to, bestName, bestPath = view.Service(route.To), name, path
 		}
 	}
@@ -112,7 +110,7 @@ func TestRoutesAndListsDoWhatTheRulesDid(t *testing.T) {
 		}
 		file, notes, _ := translated(t, parseSource(t, "haproxy.cfg", text))
 		view := checked(t, file)
-		for host := range strings.FieldsSeq("a.org www.a.org x.a.org b.org c.net") {
+		for host := range strings.FieldsSeq("a.org www.a.org x.a.org b.org www.org aa.org www.net") {
 			for path := range strings.FieldsSeq("/ /a /a/ /ab /a/b /a/bc/ /a/x/b /a.php /a.p.php /a/b.php /x.php /b /x/") {
 				for source := range strings.FieldsSeq("10.0.0.1 10.1.0.1 192.0.2.1 2001:db8::1 2001:db9::1") {
 					v := visit{host, path, netip.MustParseAddr(source)}

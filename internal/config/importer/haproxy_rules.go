@@ -199,7 +199,7 @@ type decision struct {
 
 func (d decision) isRefusal() bool { return d.by.refuses || d.back == nil && d.answer == "" }
 
-const untestable = "pen can test only names, paths and client addresses, and not all of this condition: "
+const untestable = "pen cannot test all of this condition: "
 
 // decide does what haproxy does with a request. by is nil if no rule ends its way.
 func decide(rules []*rule, q request) (d decision) {

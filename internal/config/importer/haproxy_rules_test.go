@@ -11,15 +11,15 @@ import (
 const twoBackends = "defaults; mode http; backend a; server s 10.0.0.1:80; backend b; server s 10.0.0.2:80; frontend f; bind :80; default_backend a; "
 
 func TestRefusalsFailClosed(t *testing.T) {
-	const closed = "are refused now"
+	const closed = "\nUNRESOLVED haproxy.cfg:"
 	for _, c := range []translation{
 		{"path and address", "http-request deny if { path_beg /admin/ } !{ src 10.0.0.0/8 }", []string{"acl a permit 10.0.0.0/8\n", "route */admin/* a-restricted\n", "route * a\n", "service a-restricted\nclient_acl a\n", "!warning"}},
-		{"path and header", "http-request deny if { path_beg /admin/ } !{ hdr(key) 1 }", []string{"route */admin/* f-403\n# DANGER", "route * a\n", closed}},
-		{"password for a name", "http-request auth if { hdr(host) a.org } !{ http_auth(u) }", []string{"route a.org f-403\n", closed}},
-		{"regular expression", `http-request deny if { path_reg ^/admin/[0-9]+ }`, []string{"route */admin/* f-403\n", "route * a\n", closed}},
+		{"path and header", "http-request deny if { path_beg /admin/ } !{ hdr(key) 1 }", []string{"route * a\n", closed}},
+		{"password for a name", "http-request auth if { hdr(host) a.org } !{ http_auth(u) }", []string{closed}},
+		{"regular expression", `http-request deny if { path_reg ^/admin/[0-9]+ }`, []string{"route * a\n", closed}},
 		{"part of a path", "http-request deny if { path_sub /.git }", []string{"route */.git* f-403\n", "get through now"}},
-		{"in a backend", "use_backend c if { hdr(host) c.org }; backend c; server s 10.0.0.3:80; http-request deny if METH_POST { path /x }", []string{"route c.org=/x c-403\n", closed}},
-		{"by a backend", "use_backend c if METH_POST { path /x }; backend c; http-request deny", []string{"route *=/x c\n", closed}},
+		{"in a backend", "use_backend c if { hdr(host) c.org }; backend c; server s 10.0.0.3:80; http-request deny if METH_POST { path /x }", []string{closed}},
+		{"by a backend", "use_backend c if METH_POST { path /x }; backend c; http-request deny", []string{closed}},
 		{"backends by address", "frontend g; bind :81; use_backend a if { src 10.0.0.0/8 }; use_backend b if { src 192.0.2.1 }", []string{"permit 10.0.0.0/8", "!permit 192.0.2.1", "danger: use_backend"}},
 		{"nothing named", "http-request deny if METH_TRACE", []string{"!\nrespond", "danger: http-request deny", "get through now"}},
 		{"exception in doubt", "http-request allow if { hdr(key) 1 }; http-request deny if { path /x }", []string{"route *=/x f-403\n", "danger: http-request allow"}},
@@ -30,6 +30,33 @@ func TestRefusalsFailClosed(t *testing.T) {
 	} {
 		c.run(t, "haproxy.cfg", twoBackends+"use_backend b if { path /b }; ", "")
 	}
+}
+
+func TestLostProtectionBlocksTheStart(t *testing.T) {
+	for _, text := range []string{
+		"http-request deny if { path,lower -m beg /admin }",
+		"http-request deny if { path_beg -i /admin }",
+		"http-request allow unless { path_beg -i /admin }; http-request deny",
+		"http-request deny unless { src 10.0.0.0/8 office.example }",
+		"http-request redirect location /login unless { var(txn.ok) -m bool }",
+		"http-request redirect location /login?to=%[path]",
+		"http-request lua.login",
+		"http-request set-path /public%[path]",
+		"http-request del-header Authorization unless { src 10.0.0.0/8 }",
+		"http-request replace-header Cookie a b",
+		"http-request set-header Host %[ssl_fc_sni]",
+		"http-request del-header Upgrade",
+		"http-request del-header X- -m beg",
+		"http-response deny if { status 500 }",
+		"option http-restrict-req-hdr-names delete",
+		"reqideny ^X-Admin",
+		"bind :443 ssl crt a.pem verify required ca-file ca.pem crl-file crl.pem",
+		"bind :81 interface eth1",
+	} {
+		translation{text, text, []string{"UNRESOLVED haproxy.cfg:10: "}}.run(t, "haproxy.cfg", twoBackends, "")
+	}
+	translation{"a line for each", "http-request deny if METH_PUT; http-request deny if METH_TRACE", []string{"UNRESOLVED haproxy.cfg:10: ", "UNRESOLVED haproxy.cfg:11: "}}.run(t, "haproxy.cfg", twoBackends, "")
+	translation{"stricter than before", "http-request deny unless { path_beg -i /open }", []string{"!danger"}}.run(t, "haproxy.cfg", twoBackends, "")
 }
 
 func TestFormsOfConditions(t *testing.T) {
@@ -45,8 +72,10 @@ func TestFormsOfConditions(t *testing.T) {
 		{"regular expression", "use_backend b if { hdr_reg(host) -i ^a[.]org$ }", routed},
 		{"variable", `acl n var(txn.h) -m str -i a.org; acl crt var(txn.h) -m reg -i ^([^\.]*)\.org(:([0-9]){1,5})?$; http-request set-var(txn.h) hdr(host); use_backend b if n crt`, routed},
 		{"variable set twice", "http-request set-var(txn.h) hdr(host); http-request set-var(txn.h) path if METH_GET; use_backend b if { var(txn.h) -m str a.org }", []string{"!\nroute", "danger: use_backend"}},
-		{"domain", "use_backend b if { hdr_dom(host) a.org }; use_backend a if { hdr(host) ba.org a.org.uk }", []string{"route *.a.org b\n", "route a.org b\nroute a.org.uk b\nroute * a\n", "danger: use_backend"}},
-		{"any case", "use_backend b if { path_beg -i /Api }", []string{"route */Api* b\n", "route */api* b\n", "danger: use_backend"}},
+		{"domain", "use_backend b if { hdr_dom(host) a.org }; use_backend a if { hdr(host) ba.org a.org.uk }", []string{"route a.org b\nroute *.a.org b\nroute a.org.uk b\nroute * a\n", "warning: use_backend"}},
+		{"any case", "use_backend b if { path_beg -i /Api }", []string{"route */Api* b\n", "route */api* b\n", "warning: use_backend", "!danger"}},
+		{"part of a name", "use_backend b if { hdr_sub(host) -i shop }", []string{"route *shop* b\n", "!warning"}},
+		{"Host before a TCP backend", "mode tcp; tcp-request inspect-delay 5s; tcp-request content accept if HTTP; use_backend c if { hdr(host) a.org }; backend c; mode tcp; server s 10.0.0.3:81", []string{"route a.org c\n", "\nhttp\n", "!danger"}},
 		{"suffixes", `use_backend b if { path_reg \.(css|js)$ }`, []string{"route */*.css b\n", "route */*.js b\n", "!warning"}},
 		{"named TLS test", "acl https ssl_fc; http-request redirect scheme https code 301 if !https", []string{"redirect https\n", "!danger"}},
 		{"old Host rule", `reqirep ^Host: Host:\ a.org`, []string{"header request set Host a.org\n", "!danger"}},
@@ -54,20 +83,20 @@ func TestFormsOfConditions(t *testing.T) {
 		{"SNI with HTTP", "bind :443 ssl crt a.pem; use_backend b if { ssl_fc_sni a.org }", []string{"route a.org b\n", "danger: use_backend: with `http`"}},
 		{"default without TLS", "mode tcp; use_backend b if { req.ssl_sni a.org }", []string{"danger: default_backend: routes by SNI"}},
 		{"no default", "frontend g; bind :81; use_backend b if { path /b }", []string{"route * g-503\n", "!warning"}},
-		{"loop", "use_backend b if { hdr_beg(host) w }; default_backend c; backend c; redirect location https://w.org/ code 301", []string{"redirect to https://w.org/ 302\n", "may loop"}},
-		{"too many services", redirects.String() + "http-request deny if { path /x }", []string{"route * a\n", "route *=/x f-403\n", "256 services"}},
+		{"loop", "use_backend b if { hdr(key) w }; default_backend c; backend c; redirect location https://w.org/ code 301", []string{"\nUNRESOLVED ", "may loop"}},
+		{"too many services", redirects.String() + "http-request deny if { path /x }", []string{"\nUNRESOLVED ", "256 services"}},
 		{"all of IPv6", "http-request deny if { path /x } { src ::/0 }", []string{"route *=/x f-403\n", "!danger"}},
 		{"all of IPv4", "http-request deny unless { src 0.0.0.0/0 }", []string{"permit ::1\n", "deny ::/0\n", "!danger"}},
-		{"port without a name", "http-request deny if { hdr_end(host) :80 }", []string{"!respond", "danger: http-request deny"}},
+		{"port without a name", "http-request deny if { hdr_end(host) :80 }", []string{"!\nrespond", "danger: http-request deny"}},
 		{"monitor with a query", "monitor-uri /up?x", []string{"danger: monitor-uri"}},
 		{"monitor at the root", "monitor-uri /", []string{"danger: monitor-uri: routes ignore the query"}},
 		{"mapped address", "http-request deny if { src ::ffff:10.0.0.0/104 } !{ src 10.1.0.0/16 }", []string{"permit 10.1.0.0/16\nacl f deny 10.0.0.0/8\n", "!danger"}},
-		{"wildcard mask", "http-request deny if { path /x } !{ src 10.0.0.0/0.0.0.255 }", []string{"route *=/x f-403\n", "danger: http-request deny"}},
+		{"wildcard mask", "http-request deny if { path /x } !{ src 10.0.0.0/0.0.0.255 }", []string{"\nUNRESOLVED ", "danger: http-request deny"}},
 		{"address that ends in zeros", "bind 10.0.0.0:81", []string{"listen 10.0.0.0:81\n"}},
 		{"header after allow", "http-request del-header A; http-request allow if { path /x }; http-request del-header B", []string{"warning: http-request del-header B", "!del-header A"}},
 		{"redirect after a cut", `http-request replace-path ^/a/(.*) /\1; http-request redirect prefix https://a.org if { path /x }`, []string{"danger: http-request redirect"}},
 		{"dispatch beside a server", "listen l; bind :81; dispatch 10.0.0.4:80; server s 10.0.0.3:80", []string{"danger: dispatch"}},
-		{"retry", "listen l; bind :81; server s 10.0.0.3:80; retry-on 503", []string{"danger: retry-on"}},
+		{"retry", "listen l; bind :81; server s 10.0.0.3:80; retry-on 503", []string{"warning: retry-on"}},
 		{"statistics at a port in use", "listen s; bind 127.0.0.9:80; stats uri /", []string{"!\nweb", `warning: "web 80" is left out`}},
 	} {
 		c.run(t, "haproxy.cfg", twoBackends, "")
@@ -84,7 +113,7 @@ func TestListsAndCertificatesInFiles(t *testing.T) {
 	for _, c := range []translation{
 		{"addresses", "; tcp-request connection reject unless { src -f friends }", []string{"acl l permit ::1\nacl l permit 10.0.0.0/8\n", "!warning"}},
 		{"trailing blank", "; mode http; http-request deny if { hdr(host) -f names }", []string{"route b.org l-403\n", `danger: "b.org ": `}},
-		{"missing addresses", "; tcp-request connection reject unless { src -f gone }", []string{"acl l permit 0.0.0.0\n", "danger: "}},
+		{"missing addresses", "; tcp-request connection reject unless { src -f gone }", []string{"\nUNRESOLVED ", "danger: "}},
 		{"certificates", "ssl crt certs.d/ crt-list certs crt c.pem", []string{"ssl_certificate certs.d/ a.pem b.pem c.pem\n", "!warning"}},
 		{"client certificates for one name", "ssl crt-list strict", []string{"danger: crt-list"}},
 		{"certificate without ssl", "crt a.pem", []string{"!ssl_certificate"}},

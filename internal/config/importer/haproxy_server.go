@@ -82,13 +82,12 @@ func (p *proxy) backendServers() (all []backendServer) {
 		if s.arg(1) == "dispatch" && len(p.servers) > 1 {
 			p.h.notes.add(danger, s.at, "dispatch", "this address now shares the new clients with the other servers")
 		}
-		first, count := 2, 1
-		prefix := ""
+		first, start, count, prefix := 2, 0, 1, ""
 		if s.arg(0) == "server-template" {
-			if prefix, count = s.arg(1), p.templateCount(s); count == 0 {
+			if start, count = p.templateRange(s); count == 0 {
 				continue
 			}
-			first = 3
+			first, prefix = 3, s.arg(1)
 		}
 		if len(s.words) <= first {
 			p.h.notes.mistake(s.pos(0), "%s without a name or an address", s.arg(0))
@@ -100,15 +99,15 @@ func (p *proxy) backendServers() (all []backendServer) {
 		}
 		for _, d := range line.defaults {
 			p.h.markTranslated(d.at)
-			b.options(p, d, d.words[1:])
+			b.options(p, d, 1)
 		}
-		b.options(p, s, s.words[first+1:])
+		b.options(p, s, first+1)
 		if !p.discover(&b, prefix != "") {
 			continue
 		}
 		for i := range count {
 			if prefix != "" {
-				b.name = fmt.Sprintf("%s%d", prefix, templateStart(s.arg(2))+i)
+				b.name = fmt.Sprintf("%s%d", prefix, start+i)
 			}
 			all = append(all, b)
 		}
@@ -116,8 +115,8 @@ func (p *proxy) backendServers() (all []backendServer) {
 	return all
 }
 
-// templateCount reads N or FIRST-LAST of a server-template.
-func (p *proxy) templateCount(s *statement) int {
+// templateRange reads N or FIRST-LAST of a server-template.
+func (p *proxy) templateRange(s *statement) (first, count int) {
 	low, high, isRange := strings.Cut(s.arg(2), "-")
 	if !isRange {
 		low, high = "1", low
@@ -126,18 +125,9 @@ func (p *proxy) templateCount(s *statement) int {
 	last, err2 := strconv.Atoi(high)
 	if err1 != nil || err2 != nil || first < 0 || last < first || last-first >= 4096 {
 		p.h.notes.mistake(s.pos(2), "server-template %q, expected a number of servers up to 4096", s.arg(2))
-		return 0
+		return 0, 0
 	}
-	return last - first + 1
-}
-
-func templateStart(text string) int {
-	low, _, isRange := strings.Cut(text, "-")
-	if !isRange {
-		return 1
-	}
-	n, _ := strconv.Atoi(low)
-	return n
+	return first, last - first + 1
 }
 
 // serverAddress reads where a server is. It reports whether pen can use the address.
@@ -160,24 +150,20 @@ func (p *proxy) serverAddress(b *backendServer, s *statement, i int) bool {
 }
 
 // options takes over what stands behind a server, or in default-server.
-func (b *backendServer) options(p *proxy, s *statement, options []word) {
-	for i := 0; i < len(options); i++ {
-		option, value := options[i].text, ""
+func (b *backendServer) options(p *proxy, s *statement, first int) {
+	for i := first; i < len(s.words); i++ {
+		option, value := s.arg(i), ""
 		if serverValued[option] {
-			if i++; i >= len(options) {
-				at := s.at
-				at.Column = options[i-1].column
-				p.h.notes.mistake(at, "server %s: %s without a value", b.name, option)
+			if i++; i >= len(s.words) {
+				p.h.notes.mistake(s.pos(i-1), "server %s: %s without a value", b.name, option)
 				return
 			}
-			value = options[i].text
+			value = s.arg(i)
 		}
 		number := func(to *int) {
 			n, err := strconv.Atoi(value)
 			if err != nil || n < 0 {
-				at := s.at
-				at.Column = options[i].column
-				p.h.notes.mistake(at, "server %s: %s %q is not a number", b.name, option, value)
+				p.h.notes.mistake(s.pos(i), "server %s: %s %q is not a number", b.name, option, value)
 				return
 			}
 			*to = n
@@ -191,16 +177,12 @@ func (b *backendServer) options(p *proxy, s *statement, options []word) {
 			b.hasCookie = true
 		case "stick", "non-stick":
 			b.nonStick = option == "non-stick"
-		case "backup":
-			b.backup = true
-		case "disabled":
-			b.maintained = true
+		case "backup", "no-backup":
+			b.backup = option == "backup"
+		case "disabled", "enabled":
+			b.maintained = option == "disabled"
 		case "check", "no-check":
 			b.checked = option == "check"
-		case "no-backup":
-			b.backup = false
-		case "enabled":
-			b.maintained = false
 		case "no-send-proxy", "no-send-proxy-v2", "no-send-proxy-v2-ssl", "no-send-proxy-v2-ssl-cn":
 			b.proxyOut = ""
 		case "no-ssl", "no-check-ssl":
@@ -249,7 +231,7 @@ func (b *backendServer) options(p *proxy, s *statement, options []word) {
 			p.set["source"] = &statement{at: s.at, words: []word{{text: "source"}, {}, {text: option}, {text: value}}}
 		case "slowstart":
 			b.slowStart = value
-			p.set["slowstart"] = &statement{at: s.at, words: options[i-1 : i+1]}
+			p.set["slowstart"] = &statement{at: s.at, words: s.words[i-1 : i+1]}
 		default:
 			p.h.treat(serverTreatments, s, option)
 		}

@@ -77,14 +77,8 @@ func (h *haproxy) queue(s *service, back *proxy, servers []backendServer) {
 // limitQueue gives the queue half of conn_max, where the service has both: a client that waits
 // takes one of its places.
 func (s *service) limitQueue() {
-	i := slices.IndexFunc(s.lines, func(l line) bool { return l.words[0] == "queue" })
-	for _, l := range s.lines {
-		if i < 0 || l.words[0] != "conn_max" {
-			continue
-		}
-		if n, _ := strconv.Atoi(l.words[1]); n > 0 {
-			s.lines[i].words = []string{"queue", strconv.Itoa(min(n-n/2, state.MaxQueue))}
-		}
+	if n, _ := strconv.Atoi(s.value("conn_max")); n > 0 && s.hasKeyword("queue") {
+		s.lines[s.index("queue")].words = []string{"queue", strconv.Itoa(min(n-n/2, state.MaxQueue))}
 	}
 }
 
@@ -132,24 +126,12 @@ func (h *haproxy) idle(s *service, p, back *proxy) {
 // proxyHeaders tells servers the clients' addresses by the PROXY protocol: all of a service, or
 // none.
 func (h *haproxy) proxyHeaders(s *service, servers []backendServer) {
-	version := ""
-	for i, b := range servers {
-		if i == 0 {
-			version = b.proxyOut
-		}
-		if b.proxyOut != version {
-			h.notes.add(danger, b.at, "send-proxy", "all servers of a service get a PROXY header of one version, or none: here none does")
-			version = ""
-			break
-		}
+	if i := slices.IndexFunc(servers, func(b backendServer) bool { return b.proxyOut != servers[0].proxyOut }); i >= 0 {
+		h.notes.add(blocking, servers[i].at, "send-proxy", "all servers of a service get a PROXY header of one version, or none: here none does, so clients could send their own")
+	} else if len(servers) > 0 && servers[0].proxyOut != "" {
+		s.say(servers[0].at, "proxy_out", servers[0].proxyOut)
 	}
-	if version != "" {
-		s.say(servers[0].at, "proxy_out", version)
-	}
-	for _, b := range servers {
-		if b.resolved {
-			s.say(b.at, "resolve", "10")
-			return
-		}
+	if i := slices.IndexFunc(servers, func(b backendServer) bool { return b.resolved }); i >= 0 {
+		s.say(servers[i].at, "resolve", "10")
 	}
 }

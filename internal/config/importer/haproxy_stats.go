@@ -36,7 +36,10 @@ func (h *haproxy) statsPage(to *setup, p *proxy) {
 		}
 	}
 	h.notes.add(needless, p.at, "stats", "the `web` page is at /, and has /metrics for Prometheus and /api/v1 for scripts")
-	for _, n := range p.notes {
+	for _, n := range p.notes { // no server is behind this section
+		if n.severity >= danger {
+			n.severity = missing
+		}
 		h.notes.add(n.severity, n.at, n.subject, n.text)
 	}
 }

@@ -43,14 +43,14 @@ func (h *haproxy) httpDialogue(c *check, rules []*statement) bool {
 	}
 	rule := rules[0]
 	text := map[string]string{"string": regexp.QuoteMeta(rule.arg(3)), "rstring": rule.arg(3)}[rule.arg(2)]
-	expression, err := regexp.Compile(text)
+	expression, err := regexp.Compile(strings.TrimSpace(text))
 	var e expectation
 	for status := 200; status <= 599 && err == nil && text != ""; status++ {
-		if end := strings.Replace(fmt.Sprint(status, " "), "200 ", "200 OK", 1); expression.MatchString("HTTP/1.0 "+end) || expression.MatchString("HTTP/1.1 "+end) {
+		if end := strings.Replace(fmt.Sprint(status), "200", "200 OK", 1); expression.MatchString("HTTP/1.0 "+end) || expression.MatchString("HTTP/1.1 "+end) {
 			e.statuses = append(e.statuses, status)
 		}
 	}
-	if e.statuses == nil && !e.add(rule, m[1]) {
+	if e.statuses == nil && (strings.Contains(text, "HTTP/") || !e.add(rule, m[1])) {
 		return false
 	}
 	c.words, c.host = append([]string{"http", m[1], m[2]}, e.words()...), cmp.Or(m[3], c.host)

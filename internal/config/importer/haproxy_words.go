@@ -1,7 +1,7 @@
 package importer
 
 import (
-	"strings"
+	"maps"
 )
 
 // treatment is what becomes of a word of haproxy.
@@ -16,7 +16,7 @@ const (
 	noRules      = "`route NAME[/PATH] SERVICE` matches only names and paths: rewrite the rule with these, or give these servers a port of their own"
 	noChange     = "pen changes only headers, with `header`, and strips path prefixes: let the servers do the rest"
 	noAnswer     = "`respond` and `redirect to` give a fixed response for the names and paths of a `route`: let a web server do the rest"
-	noFilter     = "the requests that it kept from the servers get through now; a `route` to a service with `respond 403` refuses names and paths, and the servers must refuse the rest"
+	noFilter     = "its requests get through now, unless a `route` to a service with `respond 403`, or the servers, refuse them"
 	noAuth       = "pen has no HTTP authentication, so everybody gets through now: authenticate on the servers"
 	noRates      = "nobody is limited now: `client_conn_max N` and `client_rate N/SECONDS` limit the connections of each client"
 	noCookie     = "pen identifies a client by its address, so clients behind one address share a server; with `http`, `cookie NAME` tells browsers apart"
@@ -99,9 +99,9 @@ var proxyWords = merged(
 		"stats":               {translate: func(p *proxy, s *statement) { p.stats = append(p.stats, s) }},
 		"enabled":             {translate: func(p *proxy, s *statement) { delete(p.set, "disabled"); p.h.markTranslated(s.at) }},
 		"no":                  {translate: (*proxy).switchOff},
-		"contimeout":          {translate: renamed("timeout", "connect")},
-		"clitimeout":          {translate: renamed("timeout", "client")},
-		"srvtimeout":          {translate: renamed("timeout", "server")},
+		"contimeout":          {translate: oldTimeout("connect")},
+		"clitimeout":          {translate: oldTimeout("client")},
+		"srvtimeout":          {translate: oldTimeout("server")},
 		"http-request":        {translate: (*proxy).httpRequest},
 		"errorfile":           {translate: (*proxy).errorFile},
 		"reqadd":              {translate: (*proxy).oldHeader},
@@ -141,26 +141,9 @@ var proxyWords = merged(
 func merged(parts ...map[string]treatment) map[string]treatment {
 	m := map[string]treatment{}
 	for _, part := range parts {
-		for name, t := range part {
-			if _, twice := m[name]; !twice {
-				m[name] = t
-			}
-		}
+		maps.Copy(m, part)
 	}
 	return m
-}
-
-// treatmentOf finds the row for a line: that of its first two words, else that of the first.
-func treatmentOf(table map[string]treatment, s *statement) (t treatment, words int, ok bool) {
-	if t, ok = table[s.arg(0)+" "+s.arg(1)]; ok {
-		return t, 2, true
-	}
-	t, ok = table[s.arg(0)]
-	words = 1
-	if ok && t.translate == nil && len(s.words) > 1 && strings.Contains(" stats tcp-request monitor ", " "+s.arg(0)+" ") {
-		words = 2
-	}
-	return t, words, ok
 }
 
 // word takes a line of a section over, or says what becomes of it.
@@ -169,12 +152,15 @@ func (h *haproxy) word(p *proxy, s *statement) {
 		h.globalWord(s)
 		return
 	}
-	t, words, ok := treatmentOf(proxyWords, s)
+	t, ok := proxyWords[s.arg(0)+" "+s.arg(1)]
+	words := 2
+	if !ok && s.arg(0) != "option" && s.arg(0) != "timeout" {
+		t, ok = proxyWords[s.arg(0)]
+		words = 1
+	}
 	switch {
-	case !ok && (s.arg(0) == "option" || s.arg(0) == "timeout"):
-		p.note(danger, s.at, s.subject(2), unknownWord)
 	case !ok:
-		p.note(danger, s.at, s.subject(1), unknownWord)
+		p.note(danger, s.at, s.subject(words), unknownWord)
 	case t.translate != nil:
 		t.translate(p, s)
 	default:
@@ -184,14 +170,10 @@ func (h *haproxy) word(p *proxy, s *statement) {
 
 const unknownWord = "unknown to the import: check in haproxy's manual whether you need it"
 
-// renamed takes a word of old versions over as today's.
-func renamed(to ...string) func(*proxy, *statement) {
+// oldTimeout takes a word of old versions over as today's timeout of that name.
+func oldTimeout(name string) func(*proxy, *statement) {
 	return func(p *proxy, s *statement) {
-		words := []word{}
-		for _, w := range to {
-			words = append(words, word{text: w, column: s.words[0].column})
-		}
-		p.keep(&statement{at: s.at, words: append(words, s.words[1:]...)})
+		p.keep(&statement{at: s.at, words: append([]word{{text: "timeout"}, {text: name}}, s.words[1:]...)})
 	}
 }
 

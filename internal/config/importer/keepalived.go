@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -94,37 +95,37 @@ func (k *keepalived) section(b *block) {
 	case "vrrp_sync_group":
 		k.notes.add(needless, b.at, b.arg(0), oneNode)
 		for _, s := range b.inner {
-			if k.hook(s, "GROUP", b.arg(1), 0) {
-				continue
-			}
-			if trackLists[s.arg(0)] {
-				k.trackList(s, nil)
-				continue
-			}
-			t, ok := instanceWords[s.arg(0)]
 			switch {
-			case ok:
+			case k.hook(s, "GROUP", b.arg(1), 0):
+			case trackLists[s.arg(0)]:
+				k.trackList(s, nil)
 			case s.arg(0) == "group", k.find("vrrp_instance", s.arg(0)) != nil, s.arg(0) == "global_tracking", s.arg(0) == "sync_group_tracking_weight":
-				t = treatment{severity: needless, text: oneNode}
+				k.say(needless, s, s.subject(1), oneNode)
 			default:
-				t = treatment{severity: missing, text: unknownKeepalived}
+				k.treat(instanceWords, s)
 			}
-			k.say(t.severity, s, s.subject(1), t.text)
 		}
 	case "global_defs":
 		k.globalDefs(b)
 	case "virtual_server_group":
 		k.markTranslated(b.at)
 	default:
-		t, ok := keepalivedSections[b.arg(0)]
-		if !ok {
-			t = treatment{severity: missing, text: unknownKeepalived}
-		}
-		k.say(t.severity, b, b.subject(1), t.text)
+		k.treat(keepalivedSections, b)
 	}
 }
 
-// globalDefs are no loss, but for those by which somebody is told of a failure.
+// treat reports a block that needs no code.
+func (k *keepalived) treat(table map[string]treatment, b *block) {
+	t, ok := table[b.arg(0)]
+	if !ok {
+		t = treatment{severity: missing, text: unknownKeepalived}
+	}
+	k.say(t.severity, b, b.subject(1), t.text)
+}
+
+// aboutKeepalived matches the global settings of keepalived's own process, mail, and announcements.
+var aboutKeepalived = regexp.MustCompile(`^(smtp_|notification_|vrrp_(garp|gna|mcast|skip_check|version))|_(id|priority|no_swap|script_security)$`)
+
 func (k *keepalived) globalDefs(b *block) {
 	k.notes.add(needless, b.at, b.arg(0), notNeeded)
 	for _, s := range b.inner {
@@ -137,8 +138,10 @@ func (k *keepalived) globalDefs(b *block) {
 			k.say(missing, s, name, noMail)
 		case strings.Contains(name, "notify_fifo"), strings.HasSuffix(name, "_script"), name == "enable_traps", strings.HasPrefix(name, "enable_snmp"):
 			k.say(missing, s, s.subject(1), "`metrics` and `notify` report changes")
-		default:
+		case aboutKeepalived.MatchString(name):
 			k.say(needless, s, "", notNeeded)
+		default:
+			k.treat(nil, s)
 		}
 	}
 }
@@ -152,8 +155,7 @@ const (
 )
 
 var keepalivedSections = merged(
-	unneeded(notNeeded, "namespace_with_ipsets", "instance", "use_pid_dir", "linkbeat_use_polling", "linkbeat_interfaces", "process_names",
-		"SSL", "garp_group", "vrrp_version", "child_wait_time", "config_save_dir", "local_address_group"),
+	unneeded(notNeeded, "namespace_with_ipsets", "instance", "use_pid_dir", "linkbeat_use_polling", "linkbeat_interfaces", "process_names", "garp_group", "vrrp_version", "child_wait_time", "config_save_dir"),
 	lost(trackProgram, "vrrp_track_file", "track_file", "bfd_instance"),
 	dangerous("pen stays in the namespace in which it starts: set NetworkNamespacePath= in its unit", "net_namespace", "net_namespace_ipvs"),
 	dangerous(bySystem, "static_ipaddress", "static_routes", "static_rules"),

@@ -42,12 +42,12 @@ func (k *keepalived) checks(s *service, b *block) {
 				k.say(danger, c, c.arg(0), lostCheck)
 			case first == nil:
 				first = &one
-				k.rest(c)
+				k.markBlockTranslated(c)
 			case slices.Equal(first.words, one.words) && first.port == one.port && first.host == one.host:
 				if one.fall != first.fall || one.fast != first.fast || one.timeout != first.timeout {
 					k.notes.add(missing, c.at, "retry, delay_before_retry, connect_timeout", checkedAlike)
 				}
-				k.rest(c)
+				k.markBlockTranslated(c)
 			default:
 				k.say(danger, c, c.arg(0), checkedAlike)
 			}
@@ -59,16 +59,6 @@ func (k *keepalived) checks(s *service, b *block) {
 		for _, w := range unchecked {
 			first.unchecked(k.notes, w.at)
 		}
-	}
-}
-
-// rest carries the lines of a check of which nothing has been said.
-func (k *keepalived) rest(b *block) {
-	if !k.notes.hasNote(b.at) {
-		k.markTranslated(b.at)
-	}
-	for _, inner := range b.inner {
-		k.rest(inner)
 	}
 }
 

@@ -3,6 +3,7 @@ package importer
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"pen/internal/config"
@@ -254,14 +255,8 @@ func (s *source) isHaproxy() bool {
 
 // beginsLine reports whether a line begins with one of the words.
 func (s *source) beginsLine(words ...string) bool {
-	for _, line := range s.lines {
-		first, _, _ := strings.Cut(strings.TrimSpace(line)+" ", " ")
-		first, _, _ = strings.Cut(first, "\t")
-		for _, w := range words {
-			if first == w || first == w+"{" {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.lines, func(line string) bool {
+		fields := strings.Fields(line)
+		return len(fields) > 0 && slices.Contains(words, strings.TrimSuffix(fields[0], "{"))
+	})
 }

@@ -10,8 +10,8 @@ import (
 
 // virtualWords are the words of a virtual_server that need no code.
 var virtualWords = merged(
-	unneeded(byItself, "warmup", "alpha", "omega", "ha_suspend", "hysteresis", "retry_on_failure", "lvs_method", "smtp_alert_off",
-		"no_smtp_alert", "snet_timeout"),
+	unneeded(byItself, "warmup", "alpha", "omega", "ha_suspend", "hysteresis", "smtp_alert_off",
+		"no_smtp_alert"),
 	lost(noMail, "smtp_alert"),
 	dangerous("a service stays up as long as one server is available", "quorum", "quorum_up", "quorum_down"),
 	lost("clients are identified by their full address", "persistence_granularity", "persistence_engine"),
@@ -94,14 +94,9 @@ func (k *keepalived) virtualSettings(b *block, s *service) (direct bool) {
 		case "real_server", "sorry_server":
 			k.realServer(s, w)
 		default:
-			t, ok := virtualWords[w.arg(0)]
-			if isCheck(w) || inheritedByChecks[w.arg(0)] {
-				continue // each server has those that count for it
+			if !isCheck(w) && !inheritedByChecks[w.arg(0)] { // each server has those that count for it
+				k.treat(virtualWords, w)
 			}
-			if !ok {
-				t = treatment{severity: missing, text: unknownKeepalived}
-			}
-			k.say(t.severity, w, w.subject(1), t.text)
 		}
 	}
 	k.markTranslated(kind.at)
@@ -217,14 +212,9 @@ func (k *keepalived) realServer(s *service, b *block) {
 				server.hooks = append(server.hooks, hook{w.at, strings.TrimPrefix(w.arg(0), "notify_"), command})
 			}
 		default:
-			if isCheck(w) || inheritedByChecks[w.arg(0)] {
-				continue
+			if !isCheck(w) && !inheritedByChecks[w.arg(0)] {
+				k.treat(virtualWords, w)
 			}
-			t, ok := virtualWords[w.arg(0)]
-			if !ok {
-				t = treatment{severity: missing, text: unknownKeepalived}
-			}
-			k.say(t.severity, w, w.subject(1), t.text)
 		}
 	}
 	s.servers = append(s.servers, server)

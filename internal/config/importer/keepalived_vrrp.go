@@ -119,11 +119,7 @@ func (k *keepalived) instanceWord(i *instance, s *block) {
 	case "track_script", "track_process", "track_interface":
 		k.trackList(s, i)
 	default:
-		t, ok := instanceWords[s.arg(0)]
-		if !ok {
-			t = treatment{severity: missing, text: unknownKeepalived}
-		}
-		k.say(t.severity, s, s.subject(1), t.text)
+		k.treat(instanceWords, s)
 	}
 }
 

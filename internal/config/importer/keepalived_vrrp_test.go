@@ -15,7 +15,7 @@ func TestWhatMovesTheAddressIsKeptOrReported(t *testing.T) {
 	const second = "}; vrrp_script o {; script /bin/o; interval 5; fall 3; }; vrrp_sync_group g {; group {; a; }; track_script {; o; }"
 	for _, c := range []translation{
 		{"name server", script(`"/usr/bin/dig @127.0.0.1 example.org"`, "interval 2", "rise 3"), []string{
-			"\ntrack exec /usr/bin/dig @127.0.0.1 example.org\ntrack_interval 2\ntrack_timeout 2\ntrack_rise 9\ntrack_fall 1\n", "now waits 4 s", "!run_as", "!track_all_down",
+			"\ntrack exec /usr/bin/dig @127.0.0.1 example.org\ntrack_interval 2\ntrack_timeout 2\ntrack_rise 3\ntrack_fall 1\n", "now waits 4 s", "!run_as", "!track_all_down",
 		}},
 		{"without a path", script(`'curl -f http://localhost:8008/primary'`), []string{"\ntrack exec /usr/bin/env curl -f http://localhost:8008/primary\n"}},
 		{"shell", script(`"a | grep \"b c\""`), []string{`track exec /bin/sh -c a\x20|\x20grep\x20"b\x20c"` + "\n", "warning: script: a shell"}},
@@ -23,7 +23,7 @@ func TestWhatMovesTheAddressIsKeptOrReported(t *testing.T) {
 		{"no shell for a URL", script(`"/bin/curl http://a/?b=1&c=2 -H 'A: b'"`), []string{`track exec /bin/curl http://a/?b=1&c=2 -H A:\x20b` + "\n"}},
 		{"empty argument", script(`"/bin/s ''"`), []string{`track exec /bin/sh -c /bin/s\x20''` + "\n"}},
 		{"arguments without quotes", script("/bin/s a"), []string{"track exec /bin/s\n", "warning: script: the words after"}},
-		{"fall", script("/bin/s", "interval 2", "fall 5"), []string{"\ntrack_fall 17\n", "hangs now takes 34 s"}},
+		{"fall", script("/bin/s", "interval 2", "fall 5"), []string{"\ntrack_fall 5\ntrack_fast_interval 2\n", "!warning: fall"}},
 		{"weight and notify", "notify_backup /bin/b; " + script("/bin/s", "weight -20"), []string{"as FAULT, not as BACKUP"}},
 		{"weight and link", "track_interface {; eth2 weight -5; }; " + script("/bin/s", "weight -20"), []string{"warning: eth2: `track_all_down serve`"}},
 		{"three nodes", "unicast_src_ip 10.0.0.1; unicast_peer {; 10.0.0.2; 10.0.0.3; }", []string{"note: peers: pen holds the addresses only while a majority"}},
@@ -44,7 +44,7 @@ func TestWhatMovesTheAddressIsKeptOrReported(t *testing.T) {
 		{"classic pen", script(`"/usr/bin/pgrep -x pen"`), []string{"note: vrrp_script", "!\ntrack"}},
 		{"weight", script("/bin/s", "weight -20"), []string{"\ntrack_all_down serve\n", "warning: weight of s"}},
 		{"weight overridden", "track_script {; s weight 0; }; }; vrrp_script s {; script /bin/s; weight 2", []string{"\ntrack exec", "!weight"}},
-		{"with and without weight", script("/bin/s", "weight 2", second, "sync_group_tracking_weight"), []string{"!\ntrack_all_down", "unless you add", "track_interval 1\ntrack_timeout 5\ntrack_rise 1\ntrack_fall 41\n", "warning: interval"}},
+		{"with and without weight", script("/bin/s", "weight 2", second, "sync_group_tracking_weight"), []string{"!\ntrack_all_down", "unless you add", "track_interval 1\ntrack_timeout 5\ntrack_rise 1\ntrack_fall 11\n", "warning: interval"}},
 		{"reverse", script("/bin/s", "weight 2 reverse"), []string{"!\ntrack", "danger: s: "}},
 		{"not tracked", "}; vrrp_script s {; script /bin/s", []string{"!track", "no effect"}},
 		{"not defined", "track_script {; s; }", []string{`error: track_script: "s" is not defined`}},
