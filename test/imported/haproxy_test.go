@@ -14,8 +14,8 @@ import (
 	"pen/test/tier"
 )
 
-// fixedSeeds run with the other tests. README.md says what the first four find in 1.2.0.
-var fixedSeeds = []uint64{535, 3629, 2117, 17, 5, 6, 13, 22, 562861985}
+// fixedSeeds run with the other tests. README.md says what the first six find in old releases.
+var fixedSeeds = []uint64{535, 3629, 2117, 17, 27, 160, 5, 6, 13, 22, 562861985}
 
 func seeds() (all []uint64) {
 	if *firstSeed == 0 && *newSeeds == 0 {

@@ -45,7 +45,7 @@ func covers(a, b string) bool {
 	return a == b || wild && strings.HasPrefix(b, prefix) && strings.HasSuffix(b[len(prefix):], suffix)
 }
 
-// bySpecificity orders paths so that of two routes that match the later one wins.
+// bySpecificity orders paths, or an exact name and another, so that the later one wins.
 func bySpecificity(a, b string) int {
 	if !strings.Contains(a, "*") && !strings.Contains(b, "*") {
 		return cmp.Compare(a, b)
@@ -151,8 +151,8 @@ func (f *frontend) names() (_ []string, complete bool) {
 	}
 	names, complete = withIntersections(names)
 	slices.SortFunc(names, func(a, b string) int {
-		if !strings.Contains(a+b, "*") {
-			return cmp.Compare(a, b)
+		if !strings.Contains(a, "*") || !strings.Contains(b, "*") {
+			return bySpecificity(a, b)
 		}
 		return state.CompareNames(b, a)
 	})
