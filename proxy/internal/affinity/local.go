@@ -2,7 +2,9 @@ package affinity
 
 import (
 	"cmp"
+	"context"
 	"slices"
+	"time"
 
 	"pen/state"
 )
@@ -23,6 +25,32 @@ func (cfg *tableConfig) isLocal() bool { return cfg.local.Table != nil }
 func (at *Table) LocalLen() (clients int, local bool) {
 	cfg := at.config.Load()
 	return cfg.table.Len(), cfg.isLocal()
+}
+
+// lastDeadline returns when the last server returns that an operator has taken out for a time, or 0
+// if the state's time is beyond that.
+func lastDeadline(view *state.View) (last state.Time) {
+	for _, sv := range view.Services {
+		for i := range sv.Servers {
+			if until := sv.Servers[i].OutUntil; until > view.Time && !until.IsForever() {
+				last = max(last, until)
+			}
+		}
+	}
+	return last
+}
+
+// saveTime proposes an empty batch once a minute until cfg.deadline, and once after it. A new
+// process resumes at the time of the last command, and would take the server out again. The caller
+// holds flushing.
+func (at *Table) saveTime(ctx context.Context, cfg *tableConfig, now state.Time) {
+	if at.timeSaved >= cfg.deadline || now < min(cfg.deadline, at.timeSaved+state.Time(deferredDelay.Milliseconds())) {
+		return
+	}
+	at.timeSaved = now
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, _ = at.propose(ctx, state.Command{Time: now, Ops: []state.Op{state.Visits{Service: at.id}}}) // any later command does as well
 }
 
 // carryOver puts the clients that this node has served into the overlay, from where they reach the

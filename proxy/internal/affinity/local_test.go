@@ -50,3 +50,17 @@ func TestClientsAreReplicatedAsSoonAsASelectionReadsThem(t *testing.T) {
 		})
 	}
 }
+
+func TestRoundRobinSavesTheTimeWhileAServerIsTakenOut(t *testing.T) {
+	inSite(t, 6, func(s *site) {
+		until := present() + 150_000
+		s.change(state.SetServer{Index: 1, Fields: state.FieldOutUntil, Server: state.Server{OutUntil: until}})
+		for range 60 {
+			s.visit(0)
+			s.sleep(10 * time.Second)
+		}
+		if now := s.machine.View().Time; now < until || len(s.batches) != 4 {
+			s.t.Errorf("the time is %d after %d proposals, want %d at least after 4", now, len(s.batches), until)
+		}
+	}, roundRobin(true))
+}

@@ -146,6 +146,7 @@ func (at *Table) flushBatch(ctx context.Context) (int, error) {
 func (at *Table) save(ctx context.Context, cfg *tableConfig, visits []state.Visit, now state.Time) (state.Result, error) {
 	if cfg.isLocal() {
 		cfg.local.Record(cfg.Service, visits, now)
+		at.saveTime(ctx, cfg, now)
 		return state.Result{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, batchTimeout)

@@ -54,6 +54,7 @@ type Table struct {
 	failing        bool       // the last proposal failed, and the log says so
 	loggedOverflow uint64     // overflow count at the last log message
 	overflowLogged time.Time  // time of that message
+	timeSaved      state.Time // see saveTime
 
 	switching sync.Mutex // keeps entries in the overlay while they are carried over to another table
 
@@ -71,6 +72,8 @@ type tableConfig struct {
 	table *state.Table     // the replicated one, or that of local
 	local state.LocalTable // zero while the table is replicated
 	lag   lagLimits
+
+	deadline state.Time // see saveTime
 }
 
 // New returns the table of a service. It starts nothing, see Run.
@@ -91,7 +94,7 @@ func (at *Table) Configure(view *state.View, sv *state.Service) {
 		if cfg.local = old.local; !old.isLocal() {
 			cfg.local = state.NewLocalTable()
 		}
-		cfg.table, cfg.lag = cfg.local.Table, lagLimits{}
+		cfg.table, cfg.lag, cfg.deadline = cfg.local.Table, lagLimits{}, lastDeadline(view)
 	}
 	if cfg.isLocal() != old.isLocal() {
 		at.switching.Lock()
