@@ -52,6 +52,12 @@ func (s *site) takeOver() {
 	s.stop = func() { cancel(); synctest.Wait() }
 }
 
+func (s *site) proposals() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.batches)
+}
+
 func (s *site) sleep(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
@@ -98,7 +104,7 @@ func TestReturningClientsCostAProposalAMinute(t *testing.T) {
 				s.visit(i % 20)
 				s.sleep(time.Second - batchPause - batchGather)
 			}
-			if n := len(s.batches) - 20; n < 28 || n > 30 || size(s.holder) != 0 {
+			if n := s.proposals() - 20; n < 28 || n > 30 || size(s.holder) != 0 {
 				s.t.Errorf("%d proposals in 30 minutes and a backlog of %d, want about 30 and none", n, size(s.holder))
 			}
 		}, set(state.OptTracking, tracking))
@@ -136,8 +142,8 @@ func TestADeferredVisitIsListedAndSaved(t *testing.T) {
 			used := present()
 			s.visit(0)
 			c, _ := s.holder.Find(clientN(0), present())
-			if all := slices.Collect(s.holder.All(present())); c.Used != used || c.Connects != 2 || all[0] != c || len(s.batches) != 1 {
-				s.t.Errorf("found %v, listed %v after %d proposals; want a use at %d after one", c, all, len(s.batches), used)
+			if all := slices.Collect(s.holder.All(present())); c.Used != used || c.Connects != 2 || all[0] != c || s.proposals() != 1 {
+				s.t.Errorf("found %v, listed %v after %d proposals; want a use at %d after one", c, all, s.proposals(), used)
 			}
 			save(s)
 			if e, _ := s.entry(clientN(0)); e.Used != used/1000*1000 {
@@ -272,8 +278,8 @@ func TestNothingIsDeferredBesideAnOlderNode(t *testing.T) {
 			s.visit(0)
 			s.sleep(2 * time.Second)
 		}
-		if len(s.batches) != 3 {
-			s.t.Errorf("%d proposals, want 3", len(s.batches))
+		if s.proposals() != 3 {
+			s.t.Errorf("%d proposals, want 3", s.proposals())
 		}
 	}, roundRobin(true))
 }

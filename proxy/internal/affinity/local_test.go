@@ -59,8 +59,8 @@ func TestRoundRobinSavesTheTimeWhileAServerIsTakenOut(t *testing.T) {
 			s.visit(0)
 			s.sleep(10 * time.Second)
 		}
-		if now := s.machine.View().Time; now < until || len(s.batches) != 4 {
-			s.t.Errorf("the time is %d after %d proposals, want %d at least after 4", now, len(s.batches), until)
+		if now := s.machine.View().Time; now < until || s.proposals() != 4 {
+			s.t.Errorf("the time is %d after %d proposals, want %d at least after 4", now, s.proposals(), until)
 		}
 	}, roundRobin(true))
 }
