@@ -101,9 +101,11 @@ peers: ## the programs that tests and benchmarks run beside ours (Debian; root)
 fuzz: ## every fuzz test for FUZZTIME
 	.ci/fuzz $(FUZZTIME)
 
-bench: build peers ## beside haproxy, nginx and keepalived, in half an hour (root); writes docs/benchmarks.md
+PEERS ?= bin/peers
+bench: build peers ## beside haproxy, nginx, dnsdist and keepalived, in a quarter of an hour (root); writes docs/benchmarks.md
 	go build -trimpath -o bin/ ./bench ./bench/failover
-	go run ./bench/page
+	[ -z '$(PEERS)' ] || [ -x '$(PEERS)/haproxy' ] || bench/unpack-peers '$(PEERS)'
+	bin/bench -peers '$(PEERS)' -baseline '$(BASELINE)' -page docs/benchmarks.md
 
 FAULTS ?= 1000
 SEED ?= 0

@@ -1,117 +1,107 @@
+//go:build linux
+
 package main
 
-import "strconv"
+import (
+	"cmp"
+	"time"
 
-// The names of the proxies.
-const (
-	ours      = "pen"
-	reusing   = "pen, http_reuse"
-	surviving = "pen, survive"
-	baseline  = "pen, baseline"
-	original  = "original pen"
-	haproxy   = "haproxy"
-	spliced   = "haproxy, splice"
-	remembers = "haproxy, stick table"
-	nginx     = "nginx"
-	direct    = "no proxy"
+	"pen/bench/internal/load"
 )
 
-// loadCase is a task of the common kind: a load for some time, and the CPU time
-// that the proxy needs for it.
-type loadCase struct {
-	Name    string
-	Backend backendMode
-	Load    loadMode
-	Conns   int
-	Streams int // requests in flight on each connection
+// A benchmark is one case. The templates in configs.tmpl read its fields.
+type benchmark struct {
+	Name string
+	load.Shape
+	Peers []string // kinds of program
+
+	OwnCore bool // the proxies do not share their core with the clients and servers
+	Cluster bool // three nodes of each contender
+	Idle    bool // no clients
+	Relay   bool // the proxies do not parse HTTP, and haproxy splices
+	RSA     bool // instead of ECDSA
+	DNS     bool // the settings of the DNS recipe
+	Site    bool // sticky cookies and an access log
+
+	Rounds       int
+	WarmUp, Time time.Duration // of one round
+
+	// Failover has the arguments of bench/failover, if that program measures the case.
+	Failover []string
 }
 
-// flows reports whether it is datagrams that go to and fro.
-func (c loadCase) flows() bool { return c.Backend == packet }
+// IsUDP reports whether the proxies forward datagrams.
+func (b benchmark) IsUDP() bool { return b.Protocol == load.UDP }
 
-// contenders are the proxies that are asked: those that pass on datagrams, or that
-// people let end TLS.
-func (c loadCase) contenders() []string {
-	switch {
-	case c.flows():
-		return []string{ours, baseline, original}
-	case c.Load.http2():
-		return http2Proxies
-	case c.Load == sessions:
-		return []string{ours, haproxy}
-	case c.Load == visits:
-		return []string{ours, reusing, baseline, original, haproxy, nginx}
-	case c.Backend == pages && !c.Load.secure():
-		return []string{ours, baseline, original, haproxy, nginx}
-	case c.Load.secure():
-		return []string{ours, baseline, haproxy, nginx}
+// IsHTTP reports whether the proxies parse HTTP.
+func (b benchmark) IsHTTP() bool { return b.Protocol != load.TCP && !b.IsUDP() && !b.Relay }
+
+// IsGRPC reports whether the servers speak HTTP/2.
+func (b benchmark) IsGRPC() bool { return b.Protocol == load.GRPC }
+
+// benchmarks returns all cases. The shapes make a slice last 10 to 30 ms. Shorter slices cost pen
+// more, so a changed shape makes the figures incomparable with earlier ones.
+func benchmarks() []benchmark {
+	var (
+		trip      = load.Shape{Protocol: load.TCP}
+		connect   = load.Shape{Protocol: load.TCP, Life: 1, Each: 1}
+		https     = load.Shape{TLS: true}
+		handshake = load.Shape{TLS: true, Life: 1, Workers: 16, Each: 1}
+		visitors  = load.Shape{TLS: true, Browser: true, Down: 8000, Life: 20, Sources: 50_000, Rate: 20, Workers: 20}
+		queries   = load.Shape{Protocol: load.UDP, Life: 1, Sources: 1000, Workers: 24, Volleys: 1, Each: 16}
+	)
+	all := []benchmark{
+		{Name: "trip", Shape: trip},
+		{Name: "connect", Shape: connect},
+		{Name: "down", Shape: load.Shape{Down: load.MaxBody, Workers: 8, Each: 1}, Relay: true, Peers: []string{haproxy}},
+		{Name: "http"},
+		{Name: "http-new", Shape: load.Shape{Life: 1, Each: 1}},
+		{Name: "https", Shape: https},
+		{Name: "tls-down", Shape: load.Shape{TLS: true, Down: load.MaxBody, Workers: 8, Each: 1}},
+		{Name: "tls-up", Shape: load.Shape{TLS: true, Up: load.MaxBody, Workers: 8, Each: 1}},
+		{Name: "h2", Shape: load.Shape{Protocol: load.HTTP2, TLS: true, Browser: true, Workers: 128, Each: 1}},
+		{Name: "grpc", Shape: load.Shape{Protocol: load.GRPC, TLS: true, Workers: 128, Each: 1}},
+		{Name: "ecdsa", Shape: handshake},
+		{Name: "rsa", Shape: handshake, RSA: true, Rounds: 5},
+		{Name: "udp", Shape: load.Shape{Protocol: load.UDP}, Peers: []string{nginx}},
+		// The warm-up outlasts idle_timeout, so that the expiry of flows is counted.
+		{Name: "dns", Shape: queries, DNS: true, Peers: []string{nginx, dnsdist}, Rounds: 5, WarmUp: 5500 * time.Millisecond, Time: 3 * time.Second},
+
+		{Name: "trip-own", Shape: trip, OwnCore: true},
+		{Name: "connect-own", Shape: connect, OwnCore: true},
+		{Name: "http-own", OwnCore: true},
+		{Name: "https-own", Shape: https, OwnCore: true},
+		{Name: "trip-slow", Shape: load.Shape{Protocol: load.TCP, Rate: 100}, OwnCore: true},
+		{Name: "https-slow", Shape: load.Shape{TLS: true, Rate: 100}, OwnCore: true},
+
+		{Name: "idle", Cluster: true, Idle: true},
+		{Name: "disk", Cluster: true, Shape: visitors},
+		{Name: "site-slow", Cluster: true, Shape: visitors, Site: true},
+
+		{Name: "takeover", Rounds: 3, Failover: []string{"-run=^(killed|power lost|planned)$"}},
+		{Name: "pair", Rounds: 3, Failover: []string{"-pair"}},
+		{Name: "connections", Rounds: 3, Failover: []string{"-connections", "-run=^(move|killed|power lost)$"}},
 	}
-	return []string{ours, baseline, original, haproxy, spliced, nginx}
+	for i := range all {
+		all[i].setDefaults()
+	}
+	return all
 }
 
-// http2Proxies are those that speak HTTP/2.
-var http2Proxies = []string{ours, reusing, baseline, haproxy, nginx}
-
-// bulk reports whether bytes count, not operations.
-func (c loadCase) bulk() bool { return c.Load.bulk() }
-
-var loadCases = []loadCase{
-	{"connrate", echo, connects, 64, 1},
-	{"pp64", echo, roundTrip, 64, 1},
-	{"udp64", packet, datagrams, 64, 1},
-	{"down1", source, receive, 1, 1},
-	{"down8", source, receive, 8, 1},
-	{"down64", source, receive, 64, 1},
-	{"up1", sink, send, 1, 1},
-	{"up8", sink, send, 8, 1},
-	{"up64", sink, send, 64, 1},
-	{"http64", pages, requests, 64, 1},
-	{"http1000", pages, requests, 1000, 1},
-	{"httpsite", pages, sessions, 64, 1},
-	{"httprate", pages, visits, 64, 1},
-	{"https64", pages, requestsTLS, 64, 1},
-	{"https1000", pages, requestsTLS, 1000, 1},
-	{"httpsrate", pages, visitsTLS, 64, 1},
-	{"tlsrate", echo, connectsTLS, 64, 1},
-	{"tlsdown8", source, receiveTLS, 8, 1},
-	{"h2few", documents, requestsH2, 16, 8},
-	{"h2many", documents, requestsH2, 1000, 1},
-	{"h2down", files, receiveH2, 8, 1},
-	{"h2up", files, sendH2, 8, 1},
-	{"h2grpc", calls, callsH2, 16, 8},
+func (b *benchmark) setDefaults() {
+	if b.Cluster {
+		b.OwnCore, b.Peers = true, []string{haproxy}
+		b.Rounds, b.WarmUp, b.Time = 1, 2*time.Second, 30*time.Second
+	}
+	if b.Peers == nil {
+		b.Peers = []string{haproxy, nginx}
+	}
+	b.Down = cmp.Or(b.Down, 512)
+	b.Sources = cmp.Or(b.Sources, 64)
+	b.Workers = cmp.Or(b.Workers, 64)
+	b.Volleys = cmp.Or(b.Volleys, 2)
+	b.Each = cmp.Or(b.Each, 2)
+	b.Rounds = cmp.Or(b.Rounds, 8)
+	b.WarmUp = cmp.Or(b.WarmUp, 300*time.Millisecond)
+	b.Time = cmp.Or(b.Time, 1200*time.Millisecond)
 }
-
-// wiredCases are put to a proxy behind an interface, whose softirq time counts too.
-var wiredCases = []loadCase{
-	{"wirepp64", echo, roundTrip, 64, 1},
-	{"wiredown8", source, receive, 8, 1},
-	{"wireup8", sink, send, 8, 1},
-}
-
-// wiredProxies are those that are asked.
-var wiredProxies = []string{ours, surviving, haproxy, spliced}
-
-// idleSizes are how many connections are held. Twenty thousand files, a common
-// limit, are two for each of nine thousand connections and some to spare.
-var idleSizes = []int{3000, 9000}
-
-// idleTLS is how many connections of TLS are held.
-const idleTLS = 1000
-
-// The names of that case, and of the same with HTTP/2.
-const (
-	idleTLSCase   = "tlsidle1000"
-	idleHTTP2Case = "h2idle1000"
-)
-
-func idleCase(conns int) string { return "idle" + strconv.Itoa(conns) }
-
-// knownSizes are how many clients a proxy knows; the first is what the others
-// are compared with.
-var knownSizes = []int{1000, 100_000, 1_000_000}
-
-// mostForOriginal bounds the table of the original pen, which is filled by real
-// connections and searched from end to end.
-const mostForOriginal = 100_000
-
-func knownCase(clients int) string { return "known" + strconv.Itoa(clients) }

@@ -1,93 +1,167 @@
 //go:build linux
 
-// Command bench measures pen beside the proxies that people use instead:
-// haproxy, the original pen and nginx. It asks each the same questions, in turn,
-// on one core, with clients and servers on another, and prints the medians.
-//
-//	go run ./bench                                  print everything, in about thirty minutes
-//	go run ./bench -run 'connrate|pp64'             some cases only
-//	go run ./bench -rounds 1 -time 300ms            quick, to see that it works
-//	go run ./bench -baseline old/pen                has a change made pen slower?
-//	go run ./bench -busy                            other cases: crowds, slow readers, TLS to the servers
-//
-// A proxy that is not installed is left out, and the result says so.
+// Command bench compares the CPU time of pen with that of other proxies, and writes
+// docs/benchmarks.md. README.md describes the method. It needs root and two CPUs.
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"time"
 
 	"pen/bench/internal/cli"
+	"pen/bench/internal/report"
 )
 
 func main() {
-	if isChild, err := child(); isChild {
-		cli.Exit("bench", err)
+	if role := os.Getenv(roleEnv); role != "" {
+		cli.Exit(role, runChild(role))
 	}
 	cli.Main("bench", run)
 }
 
 // options are the flags.
 type options struct {
-	rounds   int
-	time     time.Duration
-	program  string
-	baseline string
-	cases    *regexp.Regexp
-	proxies  *regexp.Regexp
-	busy     bool
+	bin, baseline, peers string
+	results, page        string
+	reuse                bool
+	cases                []benchmark
 }
 
-func parseOptions(args []string, stderr io.Writer) (options, error) {
-	var o options
-	var cases, proxies string
+func parseOptions(args []string, stderr io.Writer) (o options, err error) {
+	var names []string
+	for _, b := range benchmarks() {
+		names = append(names, b.Name)
+	}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	flags.IntVar(&o.rounds, "rounds", 5, "how often each case is put to each proxy")
-	flags.DurationVar(&o.time, "time", 2*time.Second, "how long each load runs")
-	flags.StringVar(&o.program, "pen", "bin/pen", "the pen to measure")
-	flags.StringVar(&o.baseline, "baseline", "", "another build of pen to measure beside it, such as the last release")
-	flags.StringVar(&cases, "run", "", "only the cases whose names match the regular expression")
-	flags.StringVar(&proxies, "proxies", "", "only the proxies whose names match the regular expression")
-	flags.BoolVar(&o.busy, "busy", false, "the cases of overload and of TLS to the servers, instead of the others")
+	flags.StringVar(&o.bin, "bin", "bin", "the `directory` with pen, penctl and failover")
+	flags.StringVar(&o.baseline, "baseline", "", "also measure the older pen and penctl in this `directory`")
+	flags.StringVar(&o.peers, "peers", "", "also measure the programs that bench/unpack-peers has put into this `directory`")
+	flags.StringVar(&o.results, "results", "bin/results", "the `directory` in which each case's result is saved")
+	flags.StringVar(&o.page, "page", "", "write the page to this `file`, from all saved results")
+	flags.BoolVar(&o.reuse, "reuse", false, "measure nothing, and show the saved results")
+	pattern := flags.String("run", ".*", "only the cases whose whole names match this `regexp`: "+strings.Join(names, " "))
+	rounds := flags.Uint("rounds", 0, "the number of rounds, instead of each case's own")
+	duration := flags.Duration("time", 0, "the length of a round, instead of each case's own")
 	if err := cli.Parse(flags, args); err != nil {
 		return o, err
 	}
-	if o.rounds < 1 || o.time < 50*time.Millisecond {
-		return o, fmt.Errorf("-rounds must be at least 1 and -time at least 50ms")
+	if *duration < 0 {
+		return o, errors.New("-time must not be negative")
 	}
-	var err error
-	if o.cases, err = regexp.Compile(cases); err != nil {
+	selected, err := regexp.Compile("^(" + *pattern + ")$")
+	if err != nil {
 		return o, fmt.Errorf("-run: %w", err)
 	}
-	if o.proxies, err = regexp.Compile(proxies); err != nil {
-		return o, fmt.Errorf("-proxies: %w", err)
+	for _, b := range benchmarks() {
+		if selected.MatchString(b.Name) {
+			b.Rounds, b.Time = cmp.Or(int(*rounds), b.Rounds), cmp.Or(*duration, b.Time)
+			o.cases = append(o.cases, b)
+		}
+	}
+	if len(o.cases) == 0 {
+		return o, fmt.Errorf("-run matches no case; cases: %s", strings.Join(names, " "))
 	}
 	return o, nil
 }
 
-// run is the whole program but for the children.
+// run goes on after a failed case, and reports it at the end.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	o, err := parseOptions(args, stderr)
 	if err != nil {
 		return err
 	}
-	env, err := newEnvironment(args)
+	if !o.reuse && os.Geteuid() != 0 {
+		return errors.New("run this as root: it creates network namespaces")
+	}
+	store, began := report.Store(o.results), time.Now()
+	var failures []error
+	for _, b := range o.cases {
+		if !o.reuse {
+			r := o.measure(ctx, b, began, stderr)
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			if err := store.Save(r); err != nil {
+				return err
+			}
+		}
+		r := store.Load(b.Name)
+		fmt.Fprintln(stdout, r)
+		if r.Error != "" {
+			failures = append(failures, fmt.Errorf("%s has no result", b.Name))
+		}
+	}
+	if o.page != "" {
+		failures = append(failures, report.WritePage(o.page, loadAll(store)))
+	}
+	return errors.Join(failures...)
+}
+
+func loadAll(store report.Store) (all []report.Result) {
+	for _, b := range benchmarks() {
+		all = append(all, store.Load(b.Name))
+	}
+	return all
+}
+
+func (o options) measure(ctx context.Context, b benchmark, runBegan time.Time, progress io.Writer) report.Result {
+	r := report.Result{Case: b.Name, Run: runBegan, Machine: machine(), RoundCount: b.Rounds}
+	began := time.Now()
+	var err error
+	if b.Failover != nil {
+		r.Markdown, err = o.runFailover(ctx, b, progress)
+	} else {
+		err = o.runRounds(ctx, b, &r)
+	}
+	if err != nil {
+		r.Error = err.Error()
+	}
+	r.Took = time.Since(began)
+	return r
+}
+
+func (o options) runFailover(ctx context.Context, b benchmark, progress io.Writer) (report.Markdown, error) {
+	args := slices.Concat(b.Failover, []string{"-bin=" + o.bin, fmt.Sprint("-rounds=", b.Rounds)})
+	cmd := exec.CommandContext(ctx, filepath.Join(o.bin, "failover"), args...)
+	cmd.Stderr = progress
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it has namespaces to remove
+	text, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf("%s: %w", cmd, err)
+	}
+	return report.Markdown(text), err
+}
+
+// runRounds repeats one failed round, and gives up at the second.
+func (o options) runRounds(ctx context.Context, b benchmark, r *report.Result) error {
+	contenders, err := o.contenders(b)
 	if err != nil {
 		return err
 	}
-	b, err := newBench(o, stderr)
-	if err != nil {
-		return err
+	for _, c := range contenders {
+		r.Contenders = append(r.Contenders, c.Contender)
 	}
-	defer b.close()
-	if err := b.run(ctx); err != nil {
-		return err
+	for len(r.Rounds) < b.Rounds {
+		switch round, err := isolatedRound(ctx, b, contenders); {
+		case err == nil:
+			r.Rounds = append(r.Rounds, round)
+		case r.Repeated == "":
+			r.Repeated = err.Error()
+		default:
+			return err
+		}
 	}
-	_, err = io.WriteString(stdout, b.report(env).String())
-	return err
+	return nil
 }

@@ -3,83 +3,77 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"os"
-	"slices"
+	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
-	"time"
 
-	"pen/bench/internal/cli"
+	"pen/bench/internal/report"
 	"pen/test/rig"
 )
 
-// TestMain lets this test binary be its own children, as the program is.
 func TestMain(m *testing.M) {
-	if isChild, err := child(); isChild {
-		cli.Exit("bench", err)
+	if os.Getenv(roleEnv) != "" {
+		main()
 	}
 	os.Exit(rig.Main(m))
 }
 
-func TestOptions(t *testing.T) {
-	o, err := parseOptions([]string{"-rounds", "1", "-time", "300ms", "-run", "pp"}, io.Discard)
+func TestBadOptions(t *testing.T) {
+	for _, args := range []string{"-run (", "-run tri", "-rounds -1", "-time -1s", "stray"} {
+		if _, err := parseOptions(strings.Fields(args), io.Discard); err == nil {
+			t.Errorf("%s: got no error", args)
+		}
+	}
+}
+
+func TestRealProxies(t *testing.T) {
+	rig.NeedRoot(t)
+	for _, program := range []string{haproxy, nginx} {
+		_, err := exec.LookPath(program)
+		rig.Need(t, err == nil, program)
+	}
+	if err := exec.Command("unshare", "--pid", "--fork", "--mount-proc", "true").Run(); err != nil {
+		t.Skipf("cannot mount /proc in a new namespace: %v", err)
+	}
+	dir := t.TempDir()
+	if err := run(t.Context(), []string{"-bin", rig.Bin(t), "-results", dir, "-run=http", "-rounds=1", "-time=1ms"}, t.Output(), t.Output()); err != nil {
+		t.Fatal(err)
+	}
+	round := report.Store(dir).Load("http").Rounds[0]
+	if len(round.Used) != 4 || round.Operations == 0 {
+		t.Errorf("got %+v, want operations of pen, the control, haproxy and nginx", round)
+	}
+	for i, u := range round.Used {
+		if u.CPU <= 0 || u.Resident <= 0 {
+			t.Errorf("contender %d: got %+v, want CPU time and memory", i, u)
+		}
+	}
+}
+
+func TestRunContinuesAfterAFailedCase(t *testing.T) {
+	rig.NeedRoot(t)
+	empty := t.TempDir()
+	page := filepath.Join(empty, "page")
+	err := run(t.Context(), []string{"-bin", empty, "-results", empty, "-page", page, "-run=trip|pair"}, io.Discard, io.Discard)
+	if err == nil || !strings.Contains(err.Error(), "trip has no result\npair has no result") {
+		t.Errorf("got %v, want both cases named", err)
+	}
+	if text, _ := os.ReadFile(page); !strings.Contains(string(text), "| TCP round trip | **failed** |") {
+		t.Errorf("the page does not show the failure:\n%s", text)
+	}
+}
+
+func TestPageShowsEveryCase(t *testing.T) {
+	page, err := os.ReadFile("internal/report/page.tmpl")
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := fmt.Sprint(o.rounds, o.time, o.program, o.cases)
-	if want := fmt.Sprint(1, 300*time.Millisecond, "bin/pen", "pp"); got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-}
-
-func TestWrongOptionsAreRefused(t *testing.T) {
-	for _, args := range [][]string{
-		{"-rounds", "0"}, {"-time", "1ms"}, {"-run", "("}, {"-proxies", "("}, {"stray"}, {"-nonsense"},
-	} {
-		if _, err := parseOptions(args, io.Discard); err == nil {
-			t.Errorf("%q: got no error, want one", args)
+	for _, b := range benchmarks() {
+		if !strings.Contains(string(page), `"`+b.Name+`"`) {
+			t.Errorf("%s is measured, but not on the page", b.Name)
 		}
-	}
-}
-
-func TestBaselineIsMeasuredUnderEveryLoad(t *testing.T) {
-	isBaseline := func(p proxy) bool { return p.Name == baseline }
-	if slices.ContainsFunc(proxies("new/pen", ""), isBaseline) {
-		t.Error("got a baseline, though none was named")
-	}
-	all := proxies("new/pen", "old/pen")
-	if i := slices.IndexFunc(all, isBaseline); i < 0 || all[i].Program != "old/pen" {
-		t.Errorf("got %v, want old/pen as the baseline", all)
-	}
-	for _, c := range loadCases {
-		if c.Load != sessions && !slices.Contains(c.contenders(), baseline) { // no release has its keywords
-			t.Errorf("%s: got %q, want the baseline among them", c.Name, c.contenders())
-		}
-	}
-}
-
-func TestRotated(t *testing.T) {
-	all := []contestant{{Path: "a"}, {Path: "b"}, {Path: "c"}}
-	for round, want := range []string{"abc", "bca", "cab", "abc"} {
-		got := ""
-		for _, c := range rotated(all, round) {
-			got += c.Path
-		}
-		if got != want {
-			t.Errorf("round %d: got %s, want %s", round, got, want)
-		}
-	}
-	if got := rotated(nil, 1); len(got) != 0 {
-		t.Errorf("of none: got %v, want none", got)
-	}
-}
-
-func TestMissingProxySaysWhatToInstall(t *testing.T) {
-	p := proxy{Name: nginx, Package: "nginx libnginx-mod-stream", Program: "no-such-program"}
-	_, err := p.find()
-	want := "no-such-program is not installed (Debian: apt-get install nginx libnginx-mod-stream)"
-	if err == nil || err.Error() != want {
-		t.Errorf("got %v, want %s", err, want)
 	}
 }

@@ -248,7 +248,7 @@ func anchor(heading string) string {
 // TestHeadlinesAreMeasured: the README promises what the benchmarks have.
 func TestHeadlinesAreMeasured(t *testing.T) {
 	measured, found := read(t, "benchmarks.md"), 0
-	for _, m := range regexp.MustCompile(`(\d+) ms|(\d\.\d+) of haproxy`).FindAllStringSubmatch(read(t, "../README.md"), -1) {
+	for _, m := range regexp.MustCompile(`(\d+) ms|(\d\.\d\d)\s(?:of|times|%|GB)`).FindAllStringSubmatch(read(t, "../README.md"), -1) {
 		found++
 		if figure := m[1] + m[2]; !strings.Contains(measured, "| "+figure+" ") {
 			t.Errorf("the README has %s, benchmarks.md does not", figure)

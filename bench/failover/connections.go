@@ -23,47 +23,34 @@ const (
 	setupTime = time.Minute
 )
 
-// caseResult is the rounds of one scenario with one contender.
-type caseResult struct {
-	Case      string    `json:"case"`
-	Contender string    `json:"contender"`
-	Version   string    `json:"version"`
-	Date      time.Time `json:"date"`
-	Rounds    []round   `json:"rounds"`
-}
-
 // round is what one event did to the clients.
 type round struct {
-	Long     outcome `json:"long"`           // connections that were open
-	Return   outcome `json:"return"`         // those that were open while the node came back
-	New      outcome `json:"new,omitzero"`   // connections that came meanwhile
-	HTTP1    outcome `json:"http1,omitzero"` // requests
-	HTTP2    outcome `json:"http2,omitzero"`
-	AtServer int     `json:"corrupted_at_server"`
+	Long     outcome // connections that were open
+	Return   outcome // those that were open while the node came back
+	New      outcome // connections that came meanwhile
+	AtServer int
 
-	Took    time.Duration `json:"took_ns"`    // by the event
-	Moved   time.Duration `json:"moved_ns"`   // from the event until another node announced the address; 0: none did
-	Gap     time.Duration `json:"gap_ns"`     // without an answer to new connections
-	Overlap time.Duration `json:"overlap_ns"` // of two nodes answering ARP
-	Late    time.Duration `json:"late_ns"`    // of the observers
+	Moved   time.Duration // from the event until another node announced the address; 0: none did
+	Gap     time.Duration // without an answer to new connections
+	Overlap time.Duration // of two nodes answering ARP
+	Late    time.Duration // of the observers
 }
 
 // outcome is a streams.Report in figures.
 type outcome struct {
-	Intact    int           `json:"intact"`
-	Reset     int           `json:"reset"`
-	Refused   int           `json:"refused"`
-	Hung      int           `json:"hung"`
-	Corrupted int           `json:"corrupted"`
-	Bytes     int64         `json:"bytes"`
-	Median    time.Duration `json:"median_stall_ns"`
-	Longest   time.Duration `json:"longest_stall_ns"`
+	Intact    int
+	Reset     int
+	Refused   int
+	Hung      int
+	Corrupted int
+	Median    time.Duration
+	Longest   time.Duration
 }
 
 func outcomeOf(r streams.Report) outcome {
 	return outcome{
 		Intact: r.Intact, Reset: r.Count(streams.Reset), Refused: r.Count(streams.Refused), Hung: r.Count(streams.Hung),
-		Corrupted: r.Count(streams.Corrupted), Bytes: r.Bytes, Median: r.Stall(0.5), Longest: r.Stall(1),
+		Corrupted: r.Count(streams.Corrupted), Median: r.Stall(0.5), Longest: r.Stall(1),
 	}
 }
 
@@ -72,49 +59,41 @@ func (o outcome) all() int    { return o.Intact + o.broken() }
 
 func (r round) String() string {
 	text := fmt.Sprintf("moved after %.0f ms, gap %.0f ms, observers late %.0f ms", ms(r.Moved), ms(r.Gap), ms(r.Late))
-	for i, o := range []outcome{r.Long, r.New, r.HTTP1, r.HTTP2} {
+	for i, o := range []outcome{r.Long, r.New} {
 		if o.all() > 0 {
 			text += fmt.Sprintf("; %s %d of %d, stall %.0f to %.0f ms",
-				[]string{"open", "new", "HTTP/1", "HTTP/2"}[i], o.Intact, o.all(), ms(o.Median), ms(o.Longest))
+				[]string{"open", "new"}[i], o.Intact, o.all(), ms(o.Median), ms(o.Longest))
 		}
 	}
 	return text
 }
 
-// measureConnections measures the scenarios of -moves and -survive.
-func (r *results) measureConnections(ctx context.Context, o options, progress io.Writer) error {
-	measuredAny := false
-	for _, c := range append(moveScenarios(), surviveScenarios()...) {
-		asked := o.moves
-		if c.survive {
-			asked = o.survive
-		}
+// measureConnections runs the scenarios, and prints a table.
+func measureConnections(ctx context.Context, o options, out, progress io.Writer) error {
+	selected := slices.DeleteFunc(scenarios(), func(c scenario) bool { return !o.faults.MatchString(c.name) })
+	if len(selected) == 0 {
+		return errors.New("there is nothing to measure: look at -run")
+	}
+	fmt.Fprint(out, connectionsHead)
+	for _, c := range selected {
 		for _, k := range keepers(o.bin, c) {
-			if asked == 0 || !o.faults.MatchString(c.name) || !o.contenders.MatchString(k.Name) {
+			if !o.contenders.MatchString(k.Name) {
 				continue
 			}
 			if err := k.missing(); err != nil {
 				fmt.Fprintf(progress, "%s is left out: %v\n", k.Name, err)
 				continue
 			}
-			rounds, err := c.measure(ctx, k, c.rounds(asked, k.Name == ours), progress)
+			count := o.rounds
+			if k.Name != ours {
+				count = 1 // it loses every connection in every round
+			}
+			rounds, err := c.measure(ctx, k, count, progress)
 			if err != nil {
 				return fmt.Errorf("%s, %s: %w", k.Name, c.name, err)
 			}
-			r.Cases = slices.DeleteFunc(r.Cases, func(old caseResult) bool { return old.Case == c.name && old.Contender == k.Name })
-			r.Cases = append(r.Cases, caseResult{c.name, k.Name, k.version(), time.Now(), rounds})
-			measuredAny = true
+			fmt.Fprint(out, connectionsRow(c.name, k.Name, rounds))
 		}
-	}
-	if o.survive > 0 && o.faults.MatchString(tableCase) && o.contenders.MatchString(ours) {
-		t, err := measureTables(ctx, []int{1000, 10_000, 100_000}, min(o.survive, 5), progress)
-		if err != nil {
-			return err
-		}
-		r.Tables, measuredAny = t, true
-	}
-	if !measuredAny {
-		return errors.New("there is nothing to measure: look at -run and -contenders")
 	}
 	return nil
 }
@@ -194,12 +173,12 @@ func (s *stage) round(ctx context.Context, set *streams.Set) (r round, trouble, 
 	corrupted := s.server.Corrupted()
 
 	stopVisitors := s.startVisitors()
-	from, err := s.befall(ctx, holder, set, &r)
-	arrivals, http1, http2 := stopVisitors()
+	from, err := s.befall(ctx, holder, set)
+	arrivals := stopVisitors()
 	if err != nil {
 		return r, nil, err
 	}
-	r.New, r.HTTP1, r.HTTP2 = count("new connections", arrivals), count("HTTP/1", http1), count("HTTP/2", http2)
+	r.New = count("new connections", arrivals)
 	// The gap is taken before the check, which wakes all idle connections at once.
 	if _, err := ready(ctx, s.lab, s.programs); err != nil {
 		return r, trouble, err
@@ -224,7 +203,7 @@ func (s *stage) round(ctx context.Context, set *streams.Set) (r round, trouble, 
 }
 
 // befall lets the event happen anywhere between two heartbeats, and returns when it began.
-func (s *stage) befall(ctx context.Context, holder *lab.Node, set *streams.Set, r *round) (from time.Time, err error) {
+func (s *stage) befall(ctx context.Context, holder *lab.Node, set *streams.Set) (from time.Time, err error) {
 	const heartbeat, aftermath = 100 * time.Millisecond, 500 * time.Millisecond
 	if !wait.Sleep(ctx, 2*heartbeat+rand.N(heartbeat)) {
 		return from, ctx.Err()
@@ -234,24 +213,16 @@ func (s *stage) befall(ctx context.Context, holder *lab.Node, set *streams.Set, 
 	if err := s.do(ctx, s, holder); err != nil {
 		return from, err
 	}
-	r.Took = time.Since(from)
 	wait.Sleep(ctx, aftermath)
 	return from, ctx.Err()
 }
 
 // startVisitors starts the clients that come and go during the event.
-func (s *stage) startVisitors() (stop func() (arrivals, http1, http2 streams.Report)) {
-	none := func() (r streams.Report) { return r }
-	arrivals, http1, http2 := none, none, none
-	first := s.services[0].addr()
-	if s.arrivals > 0 {
-		arrivals = streams.Arrive(s.lab.Dial, streams.Spec{Count: s.arrivals, Addr: first}, patience).Stop
+func (s *stage) startVisitors() (stop func() streams.Report) {
+	if s.arrivals == 0 {
+		return func() streams.Report { return streams.Report{} }
 	}
-	if s.requests > 0 {
-		spec := streams.Spec{Count: s.requests, Addr: first, TLS: true}
-		http1, http2 = streams.Request(s.lab.Dial, spec, 1, patience).Stop, streams.Request(s.lab.Dial, spec, 2, patience).Stop
-	}
-	return func() (_, _, _ streams.Report) { return arrivals(), http1(), http2() }
+	return streams.Arrive(s.lab.Dial, streams.Spec{Count: s.arrivals, Addr: s.services[0].addr()}, patience).Stop
 }
 
 // repair brings the node back, and prepares the connections of the next round. After a planned move
@@ -260,8 +231,8 @@ func (s *stage) startVisitors() (stop func() (arrivals, http1, http2 streams.Rep
 func (s *stage) repair(ctx context.Context, n *lab.Node, set *streams.Set, intact bool) error {
 	if !s.survive {
 		set.Drop(s.size())
-	} else if set.Drop(s.size() / 10); intact && s.nodes != 2 {
-		// They come of age while the node starts. The survivor of a pair has no standby to protect them.
+	} else if set.Drop(s.size() / 10); intact {
+		// They come of age while the node starts.
 		early, cancel := context.WithTimeout(ctx, setupTime)
 		defer cancel()
 		if err := set.Reopen(early); err != nil {

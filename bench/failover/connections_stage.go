@@ -19,24 +19,19 @@ import (
 // backVIP is the virtual address towards the servers, which `survive` needs.
 const backVIP = "10.0.1.10/24"
 
-// keepers are the contenders of -moves and -survive, for one scenario.
+// keepers are the contenders of -connections, for one scenario.
 func keepers(bin string, c scenario) (all []contender) {
 	for _, k := range contenders(bin) {
 		switch k.Name {
 		case ours:
-			// A cluster tells when it is ready. A thawed node of a pair says so before it has noticed anything.
-			if c.nodes != 2 {
-				k.recovery = 0
-			}
-			k.build = func(l *lab.Lab) (programs, error) { return newPens(l, bin, false, c.penConfig(l)...) }
+			k.recovery = 0 // a cluster tells when it is ready
+			k.build = func(l *lab.Lab) (programs, error) { return newPens(l, bin, c.penConfig(l)...) }
 		case "keepalived 0.1s + haproxy":
 			k.build = c.newPair
 		default:
 			continue
 		}
-		if k.Name == ours || !c.penOnly {
-			all = append(all, k)
-		}
+		all = append(all, k)
 	}
 	return all
 }
@@ -45,9 +40,6 @@ func (c scenario) penConfig(l *lab.Lab) []string {
 	lines := []string{"drain_timeout 30"}
 	if c.survive {
 		lines = append(lines, "vip "+backVIP)
-	}
-	if c.nodes == 2 {
-		lines = append(lines, "gateway "+router)
 	}
 	for _, s := range c.services {
 		lines = append(lines, "service "+s.name, fmt.Sprint("listen ", s.port), fmt.Sprint("conn_max ", s.connMax))
@@ -75,22 +67,20 @@ func (c scenario) newPair(l *lab.Lab) (programs, error) {
 		if s.tls {
 			fmt.Fprintf(&b, " ssl crt %s", certificateIn(l))
 		}
-		if s.tls && s.parse {
-			b.WriteString(" alpn h2,http/1.1")
-		}
 		if s.parse {
-			b.WriteString("\n\tmode http\n\toption idle-close-on-response")
+			b.WriteString("\n\tmode http")
 		}
 		b.WriteString("\n\tbalance source\n")
 		for _, server := range l.Servers {
 			fmt.Fprintf(&b, "\tserver %s %s:%d\n", server.Name, server.Addr, s.to)
 		}
 	}
-	p, err := newTrackingPair(l, true)
+	p, err := newPair(l)
 	for _, n := range l.Nodes {
 		file := filepath.Join(n.Dir, "haproxy.cfg")
 		err = errors.Join(err, edit(file, "listen web\n", b.String()+"listen web\n"),
-			edit(file, "maxconn 4000", "maxconn 9600\n\tstats socket unix@haproxy.sock expose-fd listeners"))
+			edit(file, "maxconn 4000", "maxconn 9600"),
+			edit(filepath.Join(n.Dir, "keepalived.conf"), "state BACKUP", "state BACKUP\n\tnopreempt"))
 	}
 	return p, err
 }
@@ -110,7 +100,7 @@ type stage struct {
 // onStage sets a scenario up for a contender, calls f, and removes everything.
 func onStage(ctx context.Context, c scenario, k contender, f func(*stage) error) (err error) {
 	s := &stage{scenario: c, contender: k}
-	if s.lab, err = lab.New(lab.Config{Nodes: c.nodes}); err != nil {
+	if s.lab, err = lab.New(lab.Config{}); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.lab.Close()) }()

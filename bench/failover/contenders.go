@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,8 +12,6 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"pen/internal/base/wait"
 	"pen/test/lab"
@@ -29,8 +26,7 @@ type contender struct {
 	// How long it is looked at after a fault, and how long it is left in peace after
 	// a repair.
 	window, recovery time.Duration
-	extra            bool // measured only when -contenders asks for it
-	nodes            int  // 0: 3
+	nodes            int // 0: 3
 	build            func(l *lab.Lab) (programs, error)
 }
 
@@ -46,8 +42,6 @@ type programs interface {
 	retire(n *lab.Node) error
 	// transfer moves the address away from the node, whose proxy goes on running.
 	transfer(ctx context.Context, n *lab.Node) error
-	// upgrade replaces the programs of all nodes, one node at a time.
-	upgrade(ctx context.Context) error
 }
 
 const ours = "pen"
@@ -63,32 +57,17 @@ func contenders(bin string) []contender {
 		{
 			Name: ours, Config: "defaults (`timing lan`)", Programs: []string{filepath.Join(bin, "pen"), filepath.Join(bin, "penctl")}, Package: "make build",
 			window: 2 * time.Second, recovery: 1500 * time.Millisecond,
-			build: func(l *lab.Lab) (programs, error) { return newPens(l, bin, false) },
+			build: func(l *lab.Lab) (programs, error) { return newPens(l, bin) },
 		},
 		{
-			Name: "pen, two and a witness", Config: "the same, the third node votes only", extra: true, Programs: []string{filepath.Join(bin, "pen"), filepath.Join(bin, "penctl")}, Package: "make build",
-			window: 2 * time.Second, recovery: 1500 * time.Millisecond,
-			build: func(l *lab.Lab) (programs, error) { return newPens(l, bin, true) },
-		},
-		{
-			Name: "pen, two", Config: "two nodes, which decide by evidence when one is gone", extra: true, nodes: 2, Programs: []string{filepath.Join(bin, "pen"), filepath.Join(bin, "penctl")}, Package: "make build",
+			Name: "pen, two", Config: "two nodes, which decide by evidence when one is gone", nodes: 2, Programs: []string{filepath.Join(bin, "pen"), filepath.Join(bin, "penctl")}, Package: "make build",
 			window: 3 * time.Second, recovery: 2 * time.Second,
-			build: func(l *lab.Lab) (programs, error) { return newPens(l, bin, false, "gateway "+router) },
+			build: func(l *lab.Lab) (programs, error) { return newPens(l, bin, "gateway "+router) },
 		},
 		{
-			Name: "pen, two without a router", Config: "the same where no default route names a gateway", extra: true, nodes: 2, Programs: []string{filepath.Join(bin, "pen"), filepath.Join(bin, "penctl")}, Package: "make build",
-			window: 3 * time.Second, recovery: 2 * time.Second,
-			build: func(l *lab.Lab) (programs, error) { return newPens(l, bin, false) },
-		},
-		{
-			Name: "keepalived 1s + haproxy", Config: "VRRPv2, advert_int 1, the defaults; haproxy with peers and a stick table", Programs: peers, Package: packages,
-			window: 5 * time.Second, recovery: 5 * time.Second,
-			build: func(l *lab.Lab) (programs, error) { return newPair(l, false) },
-		},
-		{
-			Name: "keepalived 0.1s + haproxy", Config: "VRRPv3, advert_int 0.1, garp_master_delay 1; haproxy the same with checks every 200 ms", Programs: peers, Package: packages,
+			Name: "keepalived 0.1s + haproxy", Config: "VRRPv3, advert_int 0.1, garp_master_delay 1; haproxy with peers, a stick table and checks every 200 ms", Programs: peers, Package: packages,
 			window: 2 * time.Second, recovery: 2500 * time.Millisecond,
-			build: func(l *lab.Lab) (programs, error) { return newPair(l, true) },
+			build: newPair,
 		},
 	}
 }
@@ -135,24 +114,12 @@ func versionIn(line string) string {
 type pens struct {
 	*lab.Cluster
 	nodes []*lab.Node
-	could int // nodes that could hold the address when all is well
 }
 
-// newPens writes the files of the nodes, with more lines at their end. With a witness
-// the last of them never holds the address.
-func newPens(l *lab.Lab, bin string, witness bool, more ...string) (programs, error) {
+// newPens writes the files of the nodes, with more lines at their end.
+func newPens(l *lab.Lab, bin string, more ...string) (programs, error) {
 	c, err := l.NewCluster(bin, more...)
-	if err != nil || !witness {
-		return pens{c, l.Nodes, len(l.Nodes)}, err
-	}
-	last := l.Nodes[len(l.Nodes)-1]
-	config := strings.Replace(c.Config, " "+last.Addr.String()+"\n", " "+last.Addr.String()+":witness\n", 1)
-	for _, n := range l.Nodes {
-		if err := os.WriteFile(filepath.Join(n.Dir, "pen.cfg"), []byte(config), 0o644); err != nil {
-			return nil, err
-		}
-	}
-	return pens{c, l.Nodes, len(l.Nodes) - 1}, nil
+	return pens{c, l.Nodes}, err
 }
 
 func (p pens) start(n *lab.Node) error {
@@ -172,27 +139,6 @@ func (p pens) retire(n *lab.Node) error {
 func (p pens) transfer(ctx context.Context, n *lab.Node) error {
 	_, err := p.Ask(ctx, n, "cluster", "transfer")
 	return err
-}
-
-// upgrade tells all nodes at once, and waits until each has restarted.
-func (p pens) upgrade(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
-	defer cancel()
-	var group errgroup.Group
-	for _, n := range p.nodes {
-		group.Go(func() error {
-			starts := func() int { return strings.Count(p.Pen(n).Log(), "pen serves") }
-			before := starts()
-			if _, err := p.Ask(ctx, n, "upgrade"); err != nil {
-				return err
-			}
-			if err := wait.Until(ctx, 50*time.Millisecond, func() bool { return starts() > before }); err != nil {
-				return fmt.Errorf("%s does not restart: %w", n.Name, err)
-			}
-			return nil
-		})
-	}
-	return group.Wait()
 }
 
 // awaitProtected waits until the holder says that so many connections would survive it.
@@ -225,7 +171,7 @@ func (p pens) awaitProtected(ctx context.Context, l *lab.Lab, want int) error {
 	}
 }
 
-// rest asks all nodes until each says that all are eligible that can be.
+// rest asks all nodes until each says that all are eligible.
 func (p pens) rest(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -260,8 +206,8 @@ func (p pens) restless(ctx context.Context) error {
 				ready++
 			}
 		}
-		if ready != p.could {
-			return fmt.Errorf("%s: %d of %d nodes are eligible", n.Name, ready, p.could)
+		if ready != len(p.nodes) {
+			return fmt.Errorf("%s: %d of %d nodes are eligible", n.Name, ready, len(p.nodes))
 		}
 	}
 	return nil
@@ -272,14 +218,13 @@ func runs(p *lab.Process) bool { return p != nil && !p.Ended() }
 // pair is keepalived with haproxy on all nodes.
 type pair struct {
 	lab       *lab.Lab
-	fast      bool
 	priority  map[*lab.Node]int
 	keepalive map[*lab.Node]*lab.Process
 	haproxy   map[*lab.Node]*lab.Process
 }
 
-func newPair(l *lab.Lab, fast bool) (programs, error) {
-	p := &pair{l, fast, map[*lab.Node]int{}, map[*lab.Node]*lab.Process{}, map[*lab.Node]*lab.Process{}}
+func newPair(l *lab.Lab) (programs, error) {
+	p := &pair{l, map[*lab.Node]int{}, map[*lab.Node]*lab.Process{}, map[*lab.Node]*lab.Process{}}
 	for i, n := range l.Nodes {
 		p.priority[n] = 150 - 10*i
 		for name, text := range map[string]string{"haproxy.cfg": p.haproxyConfig(), "keepalived.conf": p.keepalivedConfig(n)} {
@@ -296,10 +241,6 @@ func newPair(l *lab.Lab, fast bool) (programs, error) {
 }
 
 func (p *pair) haproxyConfig() string {
-	check := "check"
-	if p.fast {
-		check = "check inter 200 fall 2"
-	}
 	var b strings.Builder
 	b.WriteString("global\n\tmaxconn 4000\ndefaults\n\tmode tcp\n\ttimeout connect 3s\n\ttimeout client 60s\n\ttimeout server 60s\npeers nodes\n")
 	for _, n := range p.lab.Nodes {
@@ -307,19 +248,15 @@ func (p *pair) haproxyConfig() string {
 	}
 	fmt.Fprintf(&b, "listen web\n\tbind *:%d\n\tbalance roundrobin\n\toption redispatch\n\tstick-table type ip size 200k expire 30m peers nodes\n\tstick on src\n", lab.Port)
 	for _, s := range p.lab.Servers {
-		fmt.Fprintf(&b, "\tserver %s %s:%d %s\n", s.Name, s.Addr, lab.Port, check)
+		fmt.Fprintf(&b, "\tserver %s %s:%d check inter 200 fall 2\n", s.Name, s.Addr, lab.Port)
 	}
 	return b.String()
 }
 
 func (p *pair) keepalivedConfig(n *lab.Node) string {
-	version, advert, delay := "2", "1", ""
-	if p.fast {
-		version, advert, delay = "3", "0.1", "\tgarp_master_delay 1\n"
-	}
 	return fmt.Sprintf(`global_defs {
 	router_id %s
-	vrrp_version %s
+	vrrp_version 3
 	script_user root
 	enable_script_security
 }
@@ -332,15 +269,16 @@ vrrp_instance web {
 	interface eth0
 	virtual_router_id 51
 	priority %d
-	advert_int %s
-%s	virtual_ipaddress {
+	advert_int 0.1
+	garp_master_delay 1
+	virtual_ipaddress {
 		%s/24
 	}
 	track_script {
 		haproxy
 	}
 }
-`, n.Name, version, filepath.Join(n.Dir, "check"), p.priority[n], advert, delay, lab.VIP)
+`, n.Name, filepath.Join(n.Dir, "check"), p.priority[n], lab.VIP)
 }
 
 func (p *pair) start(n *lab.Node) error {
@@ -368,8 +306,8 @@ func (p *pair) start(n *lab.Node) error {
 	return fmt.Errorf("keepalived on %s does not start: %s", n.Name, p.keepalive[n].Log())
 }
 
-func (p *pair) startHAProxy(n *lab.Node, more ...string) (err error) {
-	if p.haproxy[n], err = n.Start(append([]string{"/usr/sbin/haproxy", "-db", "-f", "haproxy.cfg", "-L", n.Name}, more...)...); err != nil {
+func (p *pair) startHAProxy(n *lab.Node) (err error) {
+	if p.haproxy[n], err = n.Start("/usr/sbin/haproxy", "-db", "-f", "haproxy.cfg", "-L", n.Name); err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(n.Dir, "haproxy.pid"), []byte(fmt.Sprint(p.haproxy[n].Pid)), 0o644)
@@ -406,21 +344,13 @@ func (p *pair) transfer(_ context.Context, n *lab.Node) error {
 	return nil
 }
 
-// upgrade lets a new haproxy take the listeners over from the old one, which finishes its
-// connections, and restarts keepalived.
-func (p *pair) upgrade(ctx context.Context) error {
-	for _, n := range p.lab.Nodes {
-		if err := p.startHAProxy(n, "-x", "haproxy.sock", "-sf", fmt.Sprint(p.haproxy[n].Pid)); err != nil {
-			return err
-		}
-		if !wait.Sleep(ctx, 500*time.Millisecond) {
-			return ctx.Err()
-		}
-		if err := errors.Join(p.transfer(ctx, n), p.start(n)); err != nil {
-			return err
-		}
+// edit replaces the first occurrence of old in a file.
+func edit(path, old, text string) error {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return err
 	}
-	return nil
+	return os.WriteFile(path, []byte(strings.Replace(string(b), old, text, 1)), 0o644)
 }
 
 // ready waits until there is a holder.

@@ -14,18 +14,33 @@ import (
 	"pen/test/lab"
 )
 
+// results are the takeovers of a run.
+type results struct {
+	Samples map[string][]sample // by contender and fault
+	Retaken map[string]int      // rounds, by contender
+	Stalled map[string]int      // rounds that count although the observers stalled
+	Notes   []string
+
+	rounds     int
+	contenders []contender
+	faults     []fault
+}
+
+// nameOf is the name of the samples of a contender and a fault.
+func nameOf(contender, fault string) string { return contender + ": " + fault }
+
 // sample is what one fault did to the clients, and the node's return after it.
 type sample struct {
-	Gap     time.Duration `json:"gap_ns"`
-	Overlap time.Duration `json:"overlap_ns"`
-	Stall   time.Duration `json:"stall_ns"` // of the observers, in the gap
-	Late    time.Duration `json:"late_ns"`  // of the observers, at any time
-	Refused int           `json:"refused"`
-	Lost    int           `json:"lost"`
-	CutOff  int           `json:"cut_off"`
-	Clients int           `json:"clients"`
-	Moved   int           `json:"moved"`
-	Return  time.Duration `json:"return_ns"`
+	Gap     time.Duration
+	Overlap time.Duration
+	Stall   time.Duration // of the observers, in the gap
+	Late    time.Duration // of the observers, at any time
+	Refused int
+	Lost    int
+	CutOff  int
+	Clients int
+	Moved   int
+	Return  time.Duration
 }
 
 func sampleOf(fault, repair lab.Report) sample {
@@ -61,14 +76,14 @@ func (r *results) estimate() (all time.Duration) {
 
 // measure puts all faults to all contenders.
 func (r *results) measure(ctx context.Context, o options, progress io.Writer) error {
-	r.rounds, r.Date = o.rounds, time.Now()
+	r.rounds = o.rounds
 	for _, f := range faults() {
 		if o.faults.MatchString(f.Name) {
 			r.faults = append(r.faults, f)
 		}
 	}
 	for _, c := range contenders(o.bin) {
-		if !o.contenders.MatchString(c.Name) || c.extra && o.contenders.String() == "" {
+		if !o.contenders.MatchString(c.Name) {
 			continue
 		}
 		if err := c.missing(); err != nil {
@@ -115,9 +130,6 @@ func (r *results) contend(ctx context.Context, c contender, progress io.Writer) 
 	}
 	if !wait.Sleep(ctx, c.recovery+pause) {
 		return ctx.Err()
-	}
-	for _, f := range r.faults {
-		delete(r.Samples, nameOf(c.Name, f.Name))
 	}
 	t := trial{contender: c, cluster: cl, lab: l, nodes: l.Nodes, watch: w}
 	for round := range r.rounds {

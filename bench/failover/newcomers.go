@@ -21,17 +21,17 @@ import (
 
 // newcomers is what connections took while clients came that nobody knew.
 type newcomers struct {
-	Rate     float64       `json:"rate"` // clients a second that were replicated
-	Batch    time.Duration `json:"batch_ns"`
-	Through  slowest       `json:"through"` // connections through the leader's proxy
-	Past     slowest       `json:"past"`    // and those straight to the server
-	Requests int           `json:"requests"`
+	Rate     float64 // clients a second that were replicated
+	Batch    time.Duration
+	Through  slowest // connections through the leader's proxy
+	Past     slowest // and those straight to the server
+	Requests int
 }
 
 // slowest is the p99 of what connections took, in microseconds.
 type slowest struct {
-	Alone  float64 `json:"alone_us"`
-	Beside float64 `json:"beside_us"` // new clients
+	Alone  float64
+	Beside float64 // new clients
 }
 
 func (s slowest) growth() float64 { return s.Beside - s.Alone }

@@ -29,10 +29,9 @@ type pairCase struct {
 }
 
 func pairCases(bin string) []pairCase {
-	keepalived := func(l *lab.Lab) (programs, error) { return newPair(l, true) }
 	pen := func(l *lab.Lab) (programs, error) { return newFastPens(l, bin) }
 	return []pairCase{
-		{name: "keepalived, holder loses power", build: keepalived, window: 1500 * time.Millisecond, power: true},
+		{name: "keepalived, holder loses power", build: newPair, window: 1500 * time.Millisecond, power: true},
 		{name: "pen, holder loses power", build: pen, window: 1500 * time.Millisecond, power: true},
 		{name: "pen, 5 % loss, holder cut off", build: pen, loss: 50, window: 3 * time.Second},
 		{name: "pen, 5 % loss, standby cut off", build: pen, loss: 50, window: 3 * time.Second, standby: true},
@@ -45,17 +44,17 @@ func newFastPens(l *lab.Lab, bin string) (programs, error) {
 	for _, n := range nodes {
 		err = errors.Join(err, edit(filepath.Join(n.Dir, "pen.cfg"), " "+gateway+"\n", "\n")) // from peers
 	}
-	return pens{c, nodes, len(nodes)}, err
+	return pens{c, nodes}, err
 }
 
-// measurePairs runs each case o.pair times, and prints a table.
+// measurePairs runs each case o.rounds times, and prints a table.
 func measurePairs(ctx context.Context, o options, out, progress io.Writer) error {
 	fmt.Fprint(out, "| case | median gap, ms | longest | rounds with two holders | needless releases |\n| --- | ---: | ---: | ---: | ---: |\n")
 	for _, c := range pairCases(o.bin) {
 		if !o.faults.MatchString(c.name) {
 			continue
 		}
-		all, releases, err := c.measure(ctx, o.pair, progress)
+		all, releases, err := c.measure(ctx, o.rounds, progress)
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}

@@ -6,9 +6,7 @@ import (
 	"context"
 	"io"
 	"os"
-	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -85,42 +83,34 @@ func TestVersionIn(t *testing.T) {
 
 func TestReport(t *testing.T) {
 	r := results{
-		Date: time.Now(), Retaken: map[string]int{ours: 2}, Stalled: map[string]int{ours: 1}, Notes: []string{"something else"},
+		contenders: contenders("bin"), faults: faults(),
+		Retaken: map[string]int{ours: 2}, Stalled: map[string]int{ours: 1}, Notes: []string{"something else"},
 		Samples: map[string][]sample{
 			nameOf(ours, "killed"): {
 				{Gap: 20 * time.Millisecond, Clients: 200, Return: 5 * time.Millisecond, Late: 3 * time.Millisecond},
 				{Gap: 190 * time.Millisecond, Clients: 200, Moved: 3, Refused: 4},
 			},
-			nameOf("keepalived 1s + haproxy", "killed"): {{Gap: 3 * time.Second, Overlap: time.Second}},
+			nameOf("keepalived 0.1s + haproxy", "killed"): {{Gap: 3 * time.Second, Overlap: time.Second}},
 		},
-		Load: &loaded{For: time.Minute, Moves: 1, Busy: 0.97, Answered: 6000},
-		New:  &newcomers{Rate: 50_000, Through: slowest{100, 115}, Past: slowest{50, 58}},
 	}
-	text := r.String()
+	text := r.String() + (&newcomers{Rate: 50_000, Through: slowest{100, 115}, Past: slowest{50, 58}}).String()
 	for _, want := range []string{
-		"| killed, median of the gap, ms | <= 30 | 20 | yes |",
-		"| killed, longest gap, ms | <= 150 | 190 | **no** |",
-		"| two nodes answering, longest, ms | <= 0 | 0 | yes |",
-		"| clients that lost their server | <= 0 | 3 | **no** |",
 		"| killed | pen | 20 | 190 | 190 |",
-		"| killed | keepalived 1s + haproxy | 3000 | 3000 | 3000 |",
+		"| killed | keepalived 0.1s + haproxy | 3000 | 3000 | 3000 |",
 		"| killed | pen | 0 | 0 | 0 | 0 / 0 | 3 of 400 | 0 / 5 |",
 		"| 1000 / 1000 |",
-		"each fault 1 to 2 times",
-		"pen 2, keepalived 1s + haproxy 0",
+		"pen 2, pen, two 0, keepalived 0.1s + haproxy 0",
 		"1 rounds of pen count although",
 		"paused for at most 3 ms",
 		"- something else",
-		"| elections | 0 | 1 | **no** |",
-		"busy for 97 % of the time, with 100 requests a second",
 		"| cost of the p99 | <= +10 % | | +7 % | yes |",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in:\n%s", want, text)
 		}
 	}
-	if strings.Contains(text, "power lost") {
-		t.Error("a goal without a measurement is reported")
+	if strings.Contains(text, "power lost | pen") {
+		t.Error("a fault without a measurement is reported")
 	}
 }
 
@@ -138,33 +128,9 @@ func TestStalled(t *testing.T) {
 
 // The whole measurement must not take longer than people wait.
 func TestEstimate(t *testing.T) {
-	usual := slices.DeleteFunc(contenders("bin"), func(c contender) bool { return c.extra })
-	r := results{rounds: 20, contenders: usual, faults: faults()}
+	r := results{rounds: 20, contenders: contenders("bin"), faults: faults()}
 	if got := r.estimate(); got > 45*time.Minute || got < 20*time.Minute {
 		t.Errorf("got %v, want 20 to 45 minutes", got)
-	}
-}
-
-func TestResultsAreKept(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "results")
-	r, err := readResults(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.Samples[nameOf(ours, "killed")] = []sample{{Gap: time.Second, Moved: 2}}
-	r.Load = &loaded{Moves: 3}
-	if err := r.write(path); err != nil {
-		t.Fatal(err)
-	}
-	got, err := readResults(path)
-	if err != nil || len(got.Samples) != 1 || got.Samples[nameOf(ours, "killed")][0].Gap != time.Second || got.Load.Moves != 3 || got.New != nil {
-		t.Errorf("got %+v, %v", got, err)
-	}
-	if err := os.WriteFile(path, []byte("x"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := readResults(path); err == nil {
-		t.Error("a file that is none of ours: got no error")
 	}
 }
 
@@ -173,7 +139,7 @@ func TestOptions(t *testing.T) {
 	if err != nil || o.rounds != 3 || !o.faults.MatchString("all killed") || o.contenders.MatchString("keep") {
 		t.Errorf("got %+v, %v", o, err)
 	}
-	for _, args := range [][]string{{"-rounds", "0"}, {"-rounds", "-1", "-results", "x"}, {"-load", "-1s"}, {"-run", "("}, {"-contenders", "("}, {"stray"}, {"-nonsense"}} {
+	for _, args := range [][]string{{"-rounds", "0"}, {"-rounds", "-1"}, {"-newcomers", "-1s"}, {"-run", "("}, {"-contenders", "("}, {"stray"}, {"-nonsense"}} {
 		if _, err := parseOptions(args, io.Discard); err == nil {
 			t.Errorf("%q: got no error, want one", args)
 		}

@@ -3,15 +3,12 @@
 package lab
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
-	"runtime"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -67,39 +64,4 @@ func fetch(to netip.Addr, client int, patience time.Duration) ([]byte, error) {
 		err = errors.New("no answer, only the end")
 	}
 	return answer, err
-}
-
-// FirstAnswer sends a request every 2 ms, and returns when the first was answered through another
-// node than old. No request waits for an earlier one, whose packets may have been dropped.
-func (l *Lab) FirstAnswer(ctx context.Context, old *Node) (time.Time, error) {
-	const threads, every = 50, 2 * time.Millisecond
-	ctx, stop := context.WithCancel(ctx)
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	defer stop()
-	answered := make(chan time.Time, threads)
-	for client := range threads {
-		asking.Go(func() {
-			runtime.LockOSThread() // stays locked: the thread ends in the clients' namespace
-			if moveTo(netnsDir+"/"+l.clients.name) != nil {
-				return
-			}
-			time.Sleep(time.Duration(client) * every)
-			turn := time.NewTicker(threads * every)
-			defer turn.Stop()
-			for ; ctx.Err() == nil; <-turn.C {
-				answer, _ := fetch(VIP, client, threads*every)
-				if _, n, err := l.readAnswer(client, answer); err == nil && n != old {
-					answered <- time.Now()
-					return
-				}
-			}
-		})
-	}
-	select {
-	case at := <-answered:
-		return at, nil
-	case <-ctx.Done():
-		return time.Time{}, fmt.Errorf("no other node than %s answers: %w", old.Name, ctx.Err())
-	}
 }

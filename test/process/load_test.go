@@ -53,7 +53,7 @@ func TestNineThousandConnections(t *testing.T) {
 	}
 	each := float64(resident(t, d.Pid())-memory) / places
 	t.Logf("%.0f bytes for each idle connection", each)
-	// 0.2 KiB is promised, and measured by bench; what the collector has not come to
+	// 0.2 KiB is promised; what the collector has not come to
 	// on a busy machine is in it here.
 	if each > 0.5*1024 {
 		t.Errorf("an idle connection costs %.0f bytes, want at most %.0f", each, 0.5*1024)

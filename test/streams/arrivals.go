@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Arrivals is short connections, or HTTP requests, at a steady rate.
+// Arrivals is short connections at a steady rate.
 type Arrivals struct {
 	stop    chan struct{}
 	running sync.WaitGroup

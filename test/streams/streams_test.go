@@ -156,16 +156,3 @@ func TestArrivals(t *testing.T) {
 		t.Errorf("without one: got %+v", r)
 	}
 }
-
-func TestRequests(t *testing.T) {
-	server, addr := serve(t, (*Server).ServeWeb)
-	dial, spec := new(net.Dialer).DialContext, Spec{Count: 2, Addr: addr}
-	if r := Request(dial, spec, 1, time.Minute).Stop(); r.Intact < 2 || r.Err() != nil {
-		t.Errorf("with a server: got %+v", r)
-	}
-	server.Close()
-	spec.Addr = rig.ReservedAddr(t)
-	if r := Request(dial, spec, 1, time.Minute).Stop(); r.Intact > 0 || r.Count(Refused) < 2 {
-		t.Errorf("without one: got %+v", r)
-	}
-}

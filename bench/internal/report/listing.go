@@ -1,0 +1,66 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// String lists all figures of the case.
+func (r Result) String() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s (%v)\n", r.Case, r.Took.Round(time.Second/10))
+	if r.Repeated != "" {
+		fmt.Fprintf(&b, "REPEATED a round: %s\n", r.Repeated)
+	}
+	if r.Error != "" {
+		return b.String() + "FAILED: " + r.Error + "\n"
+	}
+	if len(r.Rounds) == 0 {
+		return b.String() + string(r.Markdown)
+	}
+	for i, c := range r.Contenders {
+		fmt.Fprintf(&b, "  %-20s %s", c.label(), r.costs(i))
+		if c.Role != Subject {
+			fmt.Fprintf(&b, "   pen / this %v", r.ratio(i))
+		}
+		if i == r.cheapestPeer() && len(r.Rounds) > 1 {
+			fmt.Fprintf(&b, "   cheapest peer: %s", r.verdict())
+		}
+		b.WriteByte('\n')
+	}
+	return b.String()
+}
+
+func (r Result) costs(i int) string {
+	if r.Rounds[0].Standby != nil {
+		holder, standby := r.nodes(i)
+		return fmt.Sprintf("standby %v   holder %v", standby, holder)
+	}
+	wakeUps := average(r.each(func(x Round) float64 { return x.Used[i].WakeUps / float64(x.Operations) }))
+	return fmt.Sprintf("%7.1f µs %6.2f wake-ups", r.microseconds(i), wakeUps)
+}
+
+// nodeCost is a node's usage in the units that are shown.
+type nodeCost struct{ percentOfCore, wakeUpsPerSecond, gbPerDay, mib float64 }
+
+func (n nodeCost) String() string {
+	return fmt.Sprintf("%5.2f %% CPU %4.0f wake-ups/s %5.2f GB/day %3.0f MiB", n.percentOfCore, n.wakeUpsPerSecond, n.gbPerDay, n.mib)
+}
+
+// nodes returns the costs of contender i's cluster, averaged over the rounds.
+func (r Result) nodes(i int) (holder, standby nodeCost) {
+	const secondsPerDay = 24 * 60 * 60
+	weight := 1 / float64(len(r.Rounds))
+	add := func(n *nodeCost, u Usage, seconds float64) {
+		n.percentOfCore += weight * u.CPU / seconds * 100
+		n.wakeUpsPerSecond += weight * u.WakeUps / seconds
+		n.gbPerDay += weight * u.Written / seconds * secondsPerDay / 1e9
+		n.mib += weight * u.Resident / (1 << 20)
+	}
+	for _, x := range r.Rounds {
+		add(&holder, x.Used[i], x.Seconds)
+		add(&standby, x.Standby[i], x.Seconds)
+	}
+	return holder, standby
+}

@@ -1,0 +1,152 @@
+package report
+
+import (
+	"cmp"
+	_ "embed"
+	"fmt"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"text/template"
+	"time"
+)
+
+//go:embed page.tmpl
+var pageText string
+
+var pageTemplate = template.Must(template.New("page").Parse(pageText))
+
+// missing stands on the page for a figure that a failed case has not delivered.
+const missing = "**failed**"
+
+// WritePage writes the page even if figures are missing. It marks those, and returns an error.
+func WritePage(file string, results []Result) error {
+	var text strings.Builder
+	if err := pageTemplate.Execute(&text, page(results)); err != nil {
+		return err
+	}
+	if err := os.WriteFile(file, []byte(wrap(text.String())), 0o644); err != nil {
+		return err
+	}
+	if strings.Contains(text.String(), missing) {
+		return fmt.Errorf("%s lacks figures; they are marked %s", file, missing)
+	}
+	return nil
+}
+
+// page has the methods that the template calls.
+type page []Result
+
+// Case returns a result by its name.
+func (p page) Case(name string) Result {
+	if i := slices.IndexFunc(p, func(r Result) bool { return r.Case == name }); i >= 0 {
+		return p[i]
+	}
+	return Result{Case: name, Error: "not measured"}
+}
+
+// Main returns a result of the run that has measured the most cases.
+func (p page) Main() Result {
+	cases := map[int64]int{}
+	for _, r := range p {
+		if r.Error == "" {
+			cases[r.Run.UnixNano()]++
+		}
+	}
+	return slices.MaxFunc(p, func(a, b Result) int { return cases[a.Run.UnixNano()] - cases[b.Run.UnixNano()] })
+}
+
+// Exceptions names the cases that are from another run, or have a repeated round.
+func (p page) Exceptions() string {
+	var all []string
+	for _, r := range p {
+		if r.Error != "" {
+			continue
+		}
+		if !r.Run.Equal(p.Main().Run) {
+			all = append(all, fmt.Sprintf("`%s` is from a separate run on %s", r.Case, r.Run.Format(time.DateOnly)))
+		}
+		if r.Repeated != "" {
+			all = append(all, fmt.Sprintf("a failed round of `%s` was repeated", r.Case))
+		}
+	}
+	return strings.Join(all, "; ")
+}
+
+// Versions lists the versions of a program that were measured in a role.
+func (p page) Versions(role Role, kind string) string {
+	var all []string
+	for _, r := range p {
+		for _, c := range r.Contenders {
+			if c.Role == role && c.Kind == kind && !slices.Contains(all, c.Version) {
+				all = append(all, c.Version)
+			}
+		}
+	}
+	return strings.Join(all, " and ")
+}
+
+// Proxy returns the cells of a case with single proxies.
+func (p page) Proxy(name string) string {
+	r := p.Case(name)
+	if r.Error != "" {
+		return missing + strings.Repeat(" | -", 5)
+	}
+	cheapest := r.cheapestPeer()
+	return fmt.Sprintf("%.0f | %v %s | %s | %s | %s | %s", r.microseconds(0), r.ratio(cheapest), r.verdict(),
+		r.Contenders[cheapest].label(), r.otherPeer(), r.ratioTo(Baseline), r.ratioTo(Control))
+}
+
+// otherPeer returns the ratio to the cheapest peer that is not of the very cheapest one's kind.
+func (r Result) otherPeer() string {
+	text, highest := "-", 0.0
+	for _, i := range r.with(Peer) {
+		kind, ratio := r.Contenders[i].Kind, r.ratio(i).mean
+		if kind != r.Contenders[r.cheapestPeer()].Kind && ratio > highest {
+			text, highest = fmt.Sprintf("%.2f %s", ratio, kind), ratio
+		}
+	}
+	return text
+}
+
+func (r Result) ratioTo(role Role) string {
+	if found := r.with(role); len(found) > 0 {
+		return fmt.Sprintf("%.2f", r.ratio(found[0]).mean)
+	}
+	return "-"
+}
+
+// Cluster returns the cells of a figure for the holder and a standby: those of the subject, the
+// cheapest peer, the baseline and the control.
+func (p page) Cluster(name, figure string) string {
+	r := p.Case(name)
+	if r.Error != "" {
+		return missing + strings.Repeat(" | -", 3)
+	}
+	cell := func(contenders ...int) string {
+		if len(contenders) == 0 {
+			return "-"
+		}
+		holder, standby := r.nodes(contenders[0])
+		return cmp.Or(map[string]string{
+			"cpu":    fmt.Sprintf("%.2f (%.2f)", holder.percentOfCore, standby.percentOfCore),
+			"disk":   fmt.Sprintf("%.2f (%.2f)", holder.gbPerDay, standby.gbPerDay),
+			"memory": fmt.Sprintf("%.0f (%.0f)", holder.mib, standby.mib),
+		}[figure], missing)
+	}
+	return strings.Join([]string{cell(0), cell(r.cheapestPeer()), cell(r.with(Baseline)...), cell(r.with(Control)...)}, " | ")
+}
+
+// ToBaseline returns the geometric mean of some cases' ratios to the older pen.
+func (p page) ToBaseline(names ...string) string {
+	var logs []float64
+	for _, name := range names {
+		r := p.Case(name)
+		if r.Error != "" || len(r.with(Baseline)) == 0 {
+			return missing
+		}
+		logs = append(logs, math.Log(r.ratio(r.with(Baseline)[0]).mean))
+	}
+	return fmt.Sprintf("%.2f", math.Exp(average(logs)))
+}

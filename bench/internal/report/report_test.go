@@ -1,0 +1,93 @@
+package report
+
+import (
+	"math"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestIntervalContainsTheTruthIn95Percent(t *testing.T) {
+	const truth, trials = 1.3, 4000
+	random := rand.New(rand.NewPCG(1, 1))
+	for _, rounds := range []int{2, 5, 8, 10, 24} {
+		values, hits := make([]float64, rounds), 0.0
+		for range trials {
+			for i := range values {
+				values[i] = truth * math.Exp(0.1*random.NormFloat64())
+			}
+			if e := trimmedMean(values); e.low < truth && truth < e.high {
+				hits++
+			}
+		}
+		if got := hits / trials; got < 0.93 || got > 0.97 {
+			t.Errorf("%d rounds: got %.3f, want about 0.95", rounds, got)
+		}
+	}
+}
+
+func TestOneDisturbedRoundIsIgnored(t *testing.T) {
+	if got, want := trimmedMean([]float64{2, 2, 2, 90, 2, 2, 2, 2}).String(), "2.00 (2.00-2.00)"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// resultOf has a round for each pair of CPU times of haproxy and nginx. pen takes one second.
+func resultOf(name string, peers ...[2]float64) Result {
+	r := Result{Case: name, Contenders: []Contender{{"pen", "1", Subject}, {"pen", "1", Control}, {"haproxy", "2", Peer}, {"nginx", "3", Peer}}}
+	for _, p := range peers {
+		r.Rounds = append(r.Rounds, Round{Seconds: 10, Operations: 50_000, Used: []Usage{{CPU: 1}, {CPU: 1}, {CPU: p[0]}, {CPU: p[1]}}})
+	}
+	return r
+}
+
+func TestVerdict(t *testing.T) {
+	for _, c := range []struct {
+		peers [][2]float64
+		want  string
+	}{
+		{[][2]float64{{2, 3}, {2, 3}}, "ahead"},
+		{[][2]float64{{2, 0.5}, {2, 0.5}}, "behind"},
+		{[][2]float64{{2, 3}}, "undecided"},                 // no interval
+		{[][2]float64{{2, 1}, {2, 9}}, "undecided"},         // the dearer peer's interval includes 1
+		{[][2]float64{{1.001, 3}, {1.001, 3}}, "undecided"}, // printed as 1.00
+	} {
+		if got := resultOf("", c.peers...).verdict(); got != c.want {
+			t.Errorf("%v: got %s, want %s", c.peers, got, c.want)
+		}
+	}
+}
+
+func TestPageFromSavedResults(t *testing.T) {
+	peers := [2]float64{4, 2}
+	disk, later := resultOf("disk", peers), resultOf("http", peers)
+	disk.Rounds[0].Standby = []Usage{{Written: 1e6}, {}, {}, {}}
+	later.Run, later.Repeated = time.Date(2030, 1, 2, 0, 0, 0, 0, time.UTC), "reset"
+	store := Store(t.TempDir())
+	results := []Result{later, resultOf("trip", peers, peers), disk, {Case: "dns", Error: "lost"}}
+	for i, r := range results {
+		if err := store.Save(r); err != nil {
+			t.Fatal(err)
+		}
+		results[i] = store.Load(r.Case)
+	}
+	file := filepath.Join(t.TempDir(), "page")
+	if err := WritePage(file, results); err == nil {
+		t.Error("got no error for the missing figures")
+	}
+	text, _ := os.ReadFile(file)
+	for _, want := range []string{
+		"| TCP round trip | 20 | 0.50 (0.50-0.50) ahead | nginx 3 | 0.25 haproxy | - | 1.00 |",
+		"| quiet site, % of a core | 10.00 (0.00) | 20.00 (0.00) | - |",
+		"| quiet site, GB written a day | 0.00 (8.64) |",
+		"| DNS query | **failed** |",
+		"Exceptions: `http` is from a separate run on 2030-01-02; a failed round of `http` was repeated.",
+	} {
+		if !strings.Contains(strings.ReplaceAll(string(text), "\n", " "), want) {
+			t.Errorf("no %q in:\n%s", want, text)
+		}
+	}
+}
