@@ -68,7 +68,7 @@ func (a *arrivals) arrive() {
 			a.through, a.streak = through, 0
 		}
 		a.streak++
-		if gap := now.Sub(a.answered); gap > a.gap {
+		if gap := now.Sub(a.answered); gap > a.gap && a.unanswered > 0 { // not after the last arrival
 			a.gap, a.gapEnd = gap, now
 		}
 		a.answered, a.unanswered = now, 0
