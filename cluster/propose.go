@@ -178,13 +178,19 @@ func (n *Node) awaitApplied(ctx context.Context, r forwardedResult) (state.Resul
 		if n.replica.fsm.applied.Load() >= r.Entry {
 			return out, nil
 		}
+		var err error
 		select {
 		case <-moved:
+			continue
 		case <-ctx.Done():
-			return out, &ProposeError{Applied, ctx.Err()}
+			err = ctx.Err()
 		case <-n.running.Done():
-			return out, &ProposeError{Applied, errStopping}
+			err = errStopping
 		}
+		if out.Err != nil {
+			return out, &ProposeError{NotApplied, fmt.Errorf("%w; this node lags behind the cluster, so use another", out.Err)}
+		}
+		return out, &ProposeError{Applied, err}
 	}
 }
 

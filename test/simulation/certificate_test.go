@@ -46,6 +46,10 @@ func writeCertificate(path string, validFor time.Duration) {
 
 func (m *machine) hasValidFile() bool { return !m.badCertificate }
 
+func (m *machine) startedWithoutCertificate() bool {
+	return m.runs() && !m.lostCertificateAt.IsZero() && !m.lostCertificateAt.After(m.started)
+}
+
 // expireCertificate leaves pen the time to load the file while it is valid.
 func expireCertificate(m *machine) {
 	m.badCertificate = true

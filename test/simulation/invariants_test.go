@@ -271,7 +271,8 @@ func (s *site) judgeSessions() {
 
 // waitingUpgrade also ends the drains, for which an upgrade may wait an hour.
 func (s *site) waitingUpgrade() string {
-	if !s.isWhole() || !s.canSpareAVote() || s.any((*machine).isPartlyEligible) {
+	// The new program may be why a node lacks a service, so the others wait for it.
+	if !s.isWhole() || !s.canSpareAVote() || s.any((*machine).isPartlyEligible) || s.any((*machine).startedWithoutCertificate) {
 		return ""
 	}
 	for _, m := range s.machines {
