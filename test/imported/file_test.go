@@ -242,6 +242,9 @@ func (f *file) headerRule() {
 		f.add(c.holds, []aspect{host}, "http-request set-header Host inner.test %s", c.text)
 		return
 	}
+	if f.section != nil && affected == requestHeader {
+		c.holds = always // if the rule is lost behind a route, all clients lose the header
+	}
 	f.add(c.holds, []aspect{affected}, "%s %s %s", stage, pick(f, "set-header X-Mark "+value, "add-header X-Mark "+value, "del-header X-Mark"), c.text)
 }
 
