@@ -43,6 +43,10 @@ type Result struct {
 // maxRunning bounds how many checks are under way at once, for all servers.
 const maxRunning = 512
 
+// fewServers is how many servers may be checked at the same moments, which saves wake-ups. More
+// drift apart by a random part of their interval.
+const fewServers = 16
+
 // firstPause separates the first checks of new servers.
 const firstPause = 2 * time.Millisecond
 
@@ -50,7 +54,7 @@ const firstPause = 2 * time.Millisecond
 // interval should be at least this times the number of servers.
 const ObserveOnlyPause = 20 * time.Millisecond
 
-// A Monitor checks servers periodically; K identifies a server. It spreads the checks over the
+// A Monitor checks servers periodically; K identifies a server. It spreads many checks over the
 // interval and uses the monotonic clock.
 type Monitor[K comparable] struct {
 	report func(K, Result)
@@ -261,7 +265,12 @@ func (m *Monitor[K]) reschedule(w *watch[K]) {
 	if w.inTransition() {
 		pause = cmp.Or(w.FastInterval, pause/fastIntervalDivisor)
 	}
-	pause -= rand.N(pause/10 + 1)
+	if len(m.all) <= fewServers {
+		// Ten steps of this grid are the mean of the random pause.
+		pause = w.began.Add(pause).Truncate(pause / 200 * 19).Sub(w.began)
+	} else {
+		pause -= rand.N(pause/10 + 1)
+	}
 	if w.began.Before(w.Due) {
 		pause = 0
 	}

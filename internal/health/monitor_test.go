@@ -333,3 +333,22 @@ func TestFastInterval(t *testing.T) {
 		})
 	}
 }
+
+func TestFewServersAreCheckedTogether(t *testing.T) {
+	watching(t, func(f *fleet) {
+		f.Set(f.plans(6, everySecond))
+		time.Sleep(3500 * time.Millisecond)
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		moments := map[time.Duration]bool{}
+		for i := range 6 {
+			moments[f.tried[i][3]] = true
+			if got, want := f.tried[i][3]-f.tried[i][2], 950*time.Millisecond; got != want {
+				t.Errorf("server %d: a pause of %v, want %v", i, got, want)
+			}
+		}
+		if len(moments) > 2 { // the first checks may lie on both sides of a grid line
+			t.Errorf("the fourth checks were at %v, want at most two moments", moments)
+		}
+	})
+}
