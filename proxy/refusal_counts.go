@@ -30,7 +30,7 @@ func (p *Proxy) Refusals(service string) []Refusal {
 	if f == nil {
 		return nil
 	}
-	counts, last := p.Stats(service).Refused, f.lastRefusals()
+	counts, last := p.counters(f).Refused, f.lastRefusals()
 	var all []Refusal
 	for _, reason := range slices.Sorted(maps.Keys(counts)) {
 		if counts[reason] == 0 {

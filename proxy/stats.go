@@ -202,6 +202,13 @@ func (p *Proxy) Stats(service string) ServiceStats {
 	if f == nil {
 		return ServiceStats{}
 	}
+	st := p.counters(f)
+	st.Waiting = p.engine.waitingClients(f)
+	return st
+}
+
+// counters returns Stats without Waiting, for which every loop has to wake up.
+func (p *Proxy) counters(f *frontend) ServiceStats {
 	b := f.backend.Stats()
 	st := ServiceStats{
 		Current:          b.Current,
@@ -219,7 +226,6 @@ func (p *Proxy) Stats(service string) ServiceStats {
 		Limit:            f.settings.Load().ConnMax,
 		Full:             p.engine.isFull(f),
 		Refusing:         b.Refusing,
-		Waiting:          p.engine.waitingClients(f),
 		Queued:           b.Queued,
 		Unanswered:       b.Unanswered,
 		Saturated:        f.saturated.Load(),
