@@ -57,6 +57,16 @@ func (a *addressLister) list(on []int, now time.Time) (have []kernelAddr, whole 
 	return append(have, a.otherAddrs...), whole, nil
 }
 
+// listLinks returns the same as readLinks.
+func (a *addressLister) listLinks() ([]link, error) {
+	links, err := readLinksBy(a.socket)
+	if err != nil && a.socket != nil {
+		a.close()
+		return readLinks()
+	}
+	return links, err
+}
+
 // close closes the socket; the next list opens a new one.
 func (a *addressLister) close() {
 	if a.socket != nil {

@@ -173,7 +173,7 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 	if metric == 0 {
 		routesErr = v.withdrawRoutes(&look)
 	}
-	links, err := readLinks()
+	links, err := v.lister.listLinks()
 	var have []kernelAddr
 	whole := false
 	if err == nil {

@@ -26,9 +26,15 @@ func readKernel() ([]link, []kernelAddr, error) {
 }
 
 // readLinks lists the interfaces.
-func readLinks() ([]link, error) {
+func readLinks() ([]link, error) { return readLinksBy(nil) }
+
+// readLinksBy is readLinks on an open socket, or on a new one if by is nil.
+func readLinksBy(by *nl.SocketHandle) ([]link, error) {
 	messages, _, err := dump(func() *nl.NetlinkRequest {
 		req := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_DUMP)
+		if by != nil {
+			req.Sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: by}
+		}
 		req.AddData(nl.NewIfInfomsg(unix.AF_UNSPEC))
 		req.AddData(nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(skipStatistics)))
 		return req
