@@ -20,17 +20,16 @@ func keepalivedRuns(m *machine) ([]facts.Problem, error) {
 	if len(m.local.VIPs) == 0 {
 		return nil, nil
 	}
-	names, err := filepath.Glob(m.proc + "/[0-9]*/comm")
+	dirs, err := filepath.Glob(m.proc + "/[0-9]*") // with "/comm", Glob would list each directory
 	if err != nil {
 		return nil, err
 	}
 	own, _ := os.Readlink(m.proc + "/self/ns/net")
-	for _, name := range names {
-		comm, err := os.ReadFile(name)
+	for _, dir := range dirs {
+		comm, err := os.ReadFile(dir + "/comm")
 		if err != nil || strings.TrimSpace(string(comm)) != "keepalived" {
 			continue
 		}
-		dir := filepath.Dir(name)
 		if its, err := os.Readlink(dir + "/ns/net"); err == nil && its != own {
 			continue
 		}
