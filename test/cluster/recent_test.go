@@ -26,4 +26,15 @@ func TestEveryNodeReportsClientsThatAreNotReplicated(t *testing.T) {
 		matches(t, "recent", recent, `^(\S+ connects \d+ sx \d+ rx \d+\n?)+$`)
 		matches(t, "cluster", s.ask(t, n, "cluster"), `(?m)^clients 0\b`)
 	}
+
+	s.visit(t, len(served)) // a client that only this holder sees
+	next := s.others(s.holder(t))[0]
+	s.ask(t, next, "cluster", "transfer", next.Name)
+	var one string
+	if !rig.Eventually(rig.Patience, func() bool {
+		one = s.ask(t, next, "client", lab.ClientAddr(len(served)).String())
+		return strings.Contains(one, " known yes ")
+	}) {
+		t.Errorf("the new holder lacks a client of the former one:\n%s", one)
+	}
 }

@@ -39,10 +39,15 @@ func (h *Handler) client(ctx context.Context, r request) error {
 	if h.forwardToHolder(ctx, r) {
 		return nil
 	}
+	visits := h.visitsElsewhere(ctx, r)
 	now, others := h.Clock.At(time.Now()), h.askOthers(ctx, r, h.standbysServe(services...))
 	for _, s := range services {
-		if name != "" || !h.isPlaceholder(s) {
-			h.writeClient(r.w, s, address, now, others.of(s.Name))
+		if name == "" && h.isPlaceholder(s) {
+			continue
+		}
+		if found, ok := h.Proxy.FindClient(s.Name, address); ok {
+			visits.update(&found, s, now)
+			h.writeClient(r.w, s, address, &found, now, others.of(s.Name))
 		}
 	}
 	writeSilent(r.w, others.silent)
@@ -52,11 +57,7 @@ func (h *Handler) client(ctx context.Context, r request) error {
 
 // writeClient writes the lines about a client in one service. elsewhere are the lines of its
 // connections on draining nodes.
-func (h *Handler) writeClient(w *bufio.Writer, s *state.Service, address netip.Addr, now state.Time, elsewhere []string) {
-	found, ok := h.Proxy.FindClient(s.Name, address)
-	if !ok {
-		return
-	}
+func (h *Handler) writeClient(w *bufio.Writer, s *state.Service, address netip.Addr, found *proxy.ClientInfo, now state.Time, elsewhere []string) {
 	fmt.Fprintf(w, "%s service %s known %s", address, s.Name, yesNo(found.Known))
 	if found.Known {
 		fmt.Fprintf(w, " server %s%s", slotText(s.Numbers.Of(found.Server)), serverText(s, found.Server))
@@ -69,10 +70,10 @@ func (h *Handler) writeClient(w *bufio.Writer, s *state.Service, address netip.A
 	switch {
 	case slices.Contains([]string{"banned", "maintenance", "respond"}, found.Refusal):
 		w.WriteString(" next none why none")
-		h.writeRefusal(w, s, address, &found)
+		h.writeRefusal(w, s, address, found)
 	case !config.Direct(s): // direct server return chooses per packet, see direct.Choice
 		fmt.Fprintf(w, " next %s why %s", slotText(s.Numbers.Of(found.Next)), found.NextReason)
-		h.writeRefusal(w, s, address, &found)
+		h.writeRefusal(w, s, address, found)
 	}
 	h.writeSpeed(w, s, found.Server)
 	if f := h.serviceFacts(s); found.Refusal == "" && (f.Maintenance != "" || f.ErrorShare >= nearlyAll || f.Abandoned != "" || len(uncertifiedNames(&f)) > 0) {

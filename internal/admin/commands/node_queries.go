@@ -96,6 +96,8 @@ func (h *Handler) AnswerNode(ctx context.Context, what string) ([]byte, error) {
 		return h.doctor.Answer(ctx, what)
 	case strings.HasPrefix(what, askServed):
 		return h.answerServed(what[len(askServed):])
+	case strings.HasPrefix(what, askVisits):
+		return h.answerVisits(what[len(askVisits):])
 	case what == askFile:
 		return h.FileSettings(ctx, nil)
 	}
