@@ -10,7 +10,7 @@ import (
 )
 
 // A service that chooses a server for each connection still lists its clients. It keeps them in a
-// table of this process, which costs no write.
+// table of this process, so a client costs no write.
 
 // needsReplication reports whether another node may read the table of sv: to choose a server, or
 // because it is too old to ask this node for its clients.
@@ -40,11 +40,16 @@ func lastDeadline(view *state.View) (last state.Time) {
 	return last
 }
 
-// saveTime proposes an empty batch once a minute until cfg.deadline, and once after it. A new
-// process resumes at the time of the last command, and would take the server out again. The caller
-// holds flushing.
+// saveTime proposes an empty batch once a minute while clients come, and once after cfg.deadline.
+// A new process resumes at the time of the last command: it would take the server out again, and its
+// first command would set the clocks of all nodes back. The caller holds flushing.
 func (at *Table) saveTime(ctx context.Context, cfg *tableConfig, now state.Time) {
-	if at.timeSaved >= cfg.deadline || now < min(cfg.deadline, at.timeSaved+state.Time(deferredDelay.Milliseconds())) {
+	saved := max(at.timeSaved, cfg.agreed)
+	due := saved + state.Time(deferredDelay.Milliseconds())
+	if cfg.deadline > saved {
+		due = min(due, cfg.deadline)
+	}
+	if now < due {
 		return
 	}
 	at.timeSaved = now
@@ -53,12 +58,19 @@ func (at *Table) saveTime(ctx context.Context, cfg *tableConfig, now state.Time)
 	_, _ = at.propose(ctx, state.Command{Time: now, Ops: []state.Op{state.Visits{Service: at.id}}}) // any later command does as well
 }
 
+// carriedAge is the greatest age of a visit that moves from a local table to the replicated one.
+// Each becomes the newest there, so the old clients of a former holder would evict active ones.
+const carriedAge state.Time = 10 * 60 * 1000
+
 // carryOver puts the clients that this node has served into the overlay, from where they reach the
 // table of next with their servers and counters. It leaves half of the overlay to new clients, and
 // prefers the latest ones.
 func (at *Table) carryOver(next *tableConfig, now state.Time) {
 	var served []Client
 	for c := range at.All(now) {
+		if !next.isLocal() && now-c.Used > carriedAge {
+			continue
+		}
 		if e, ok := next.table.Lookup(c.Client); c.Connects > 0 && (!ok || e.Used <= c.Used) {
 			served = append(served, c)
 		}

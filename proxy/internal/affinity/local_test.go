@@ -55,12 +55,37 @@ func TestRoundRobinSavesTheTimeWhileAServerIsTakenOut(t *testing.T) {
 	inSite(t, 6, func(s *site) {
 		until := present() + 150_000
 		s.change(state.SetServer{Index: 1, Fields: state.FieldOutUntil, Server: state.Server{OutUntil: until}})
-		for range 60 {
+		for range 16 {
 			s.visit(0)
 			s.sleep(10 * time.Second)
 		}
-		if now := s.machine.View().Time; now < until || s.proposals() != 4 {
-			s.t.Errorf("the time is %d after %d proposals, want %d at least after 4", now, s.proposals(), until)
+		if now := s.machine.View().Time; now < until || s.proposals() != 3 {
+			s.t.Errorf("the time is %d after %d proposals, want %d at least after 3", now, s.proposals(), until)
 		}
 	}, roundRobin(true))
+}
+
+func TestRoundRobinKeepsTheTimeCurrentForARestartedNode(t *testing.T) {
+	inSite(t, 6, func(s *site) {
+		for range 60 {
+			s.sleep(10 * time.Second)
+			s.visit(0)
+		}
+		if lag := present() - s.machine.View().Time; lag > 60_000 || s.proposals() != 10 {
+			s.t.Errorf("the time lags by %d ms after %d proposals, want a minute at most after 10", lag, s.proposals())
+		}
+	}, roundRobin(true))
+}
+
+func TestOldClientsOfAFormerHolderEvictNobody(t *testing.T) {
+	inSite(t, 6, func(s *site) {
+		s.standby.Record(clientN(2), present())
+		s.standby.Flush(s.t.Context())
+		s.sleep(time.Hour)
+		s.change(roundRobin(false))
+		s.visit(0)
+		s.visit(1)
+		s.standby.Flush(s.t.Context())
+		s.wantServers(s.holder, 1, 1)
+	}, roundRobin(true), set(state.OptClientsMax, 2))
 }

@@ -73,6 +73,7 @@ type tableConfig struct {
 	local state.LocalTable // zero while the table is replicated
 	lag   lagLimits
 
+	agreed   state.Time // of the view
 	deadline state.Time // see saveTime
 }
 
@@ -89,7 +90,7 @@ func New(log *slog.Logger, propose func(context.Context, state.Command) (state.R
 // Configure applies sv, a service of view. Calls must not overlap.
 func (at *Table) Configure(view *state.View, sv *state.Service) {
 	old, now := at.config.Load(), at.Clock.At(time.Now())
-	cfg := &tableConfig{Service: sv, table: sv.Clients(), lag: old.lag.next(view, sv, now)}
+	cfg := &tableConfig{Service: sv, table: sv.Clients(), lag: old.lag.next(view, sv, now), agreed: view.Time}
 	if !needsReplication(view, sv) {
 		if cfg.local = old.local; !old.isLocal() {
 			cfg.local = state.NewLocalTable()
