@@ -115,7 +115,7 @@ func (f *frontend) decideForAll(rules []*rule, q request) decision {
 		case !d.isRefusal():
 			for _, r := range withBackends(rules) {
 				if !r.refuses && r.applied && r.testsAny(ofSource) {
-					r.report(blockingIf(d.back == nil && main.back != nil, danger), "a route cannot depend on the client's address, so clients that went elsewhere now take the common route or are refused: give them a name or a port of their own")
+					r.report(blockingIf(main.back != nil && (d.back == nil || d.back.guarded), danger), "a route cannot depend on the client's address, so clients that went elsewhere now take the common route or are refused: give them a name or a port of their own")
 				}
 			}
 		case f.reads && (d.answer != forbidden || main.isRefusal()):

@@ -72,7 +72,10 @@ func (h *haproxy) holds(s *statement) bool {
 	case inner == "1" || inner == "true":
 		holds = true
 	case isDefined && strings.IndexByte(name, ')') == len(name)-1:
-		_, holds = h.env.value(strings.TrimSuffix(name, ")"))
+		name = strings.TrimSuffix(name, ")")
+		if _, holds = h.env.value(name); !holds {
+			h.notes.add(blocking, s.at, "$"+name, unsetVariable)
+		}
 	default:
 		h.notes.add(blocking, s.at, s.arg(0), "the import cannot evaluate this condition, and assumes that it is true")
 		return true

@@ -32,7 +32,8 @@ func newFrontend(to *setup, p *proxy, listeners []listener) *frontend {
 	}
 	seen, firstRouting := map[*test]bool{}, atMonitor
 	for _, r := range withBackends(p.rules) {
-		f.refusesSome = f.refusesSome || r.answer != "" && r.answer != toHTTPS && r.stage > atSession && r.stage != atMonitor
+		f.refusesSome = f.refusesSome || r.answer != "" && r.answer != toHTTPS && r.stage > atSession && r.stage != atMonitor ||
+			r.to != nil && r.to != p && r.to.guarded
 		for _, t := range r.when.tests {
 			if !seen[t] {
 				f.tests, f.looksAt[t.sample], seen[t] = append(f.tests, t), true, true

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"pen/state"
 )
 
 // stage is a set of rules. A request passes the stages in this order, wherever their lines stand.
@@ -91,8 +93,11 @@ func (p *proxy) readRules() {
 	for _, s := range p.ruleLines {
 		if r := p.readRule(s); r != nil {
 			p.rules = append(p.rules, r)
-			p.guarded = p.guarded || r.answer != "" && r.answer != toHTTPS
+			p.guarded = p.guarded || r.answer != "" && (r.answer != toHTTPS || p.canBeBypassed(s))
 		}
+	}
+	for _, r := range p.headers {
+		p.guarded = p.guarded || !r.Response && r.Action != state.HeaderAdd && p.canBeBypassed(r.from)
 	}
 	p.guarded = p.guarded || len(p.servers) == 0 || p.set["disabled"] != nil || slices.ContainsFunc(p.notes, func(n remark) bool { return n.severity == blocking })
 	slices.SortStableFunc(p.rules, func(a, b *rule) int { return cmp.Compare(a.stage, b.stage) })
@@ -103,6 +108,19 @@ func (p *proxy) readRules() {
 		}
 	}
 	p.rules = append(p.rules, last)
+}
+
+// canBeBypassed reports whether another section leads to a server of p without the rule s.
+func (p *proxy) canBeBypassed(s *statement) bool {
+	own := map[string]bool{}
+	for _, v := range p.servers {
+		own[v.arg(2)] = true
+	}
+	same := func(line *statement) bool { return line.subject(3) == s.subject(3) }
+	return slices.ContainsFunc(p.h.proxies, func(other *proxy) bool {
+		return slices.ContainsFunc(other.servers, func(v serverLine) bool { return own[v.arg(2)] }) &&
+			!slices.ContainsFunc(other.ruleLines, same) && !slices.ContainsFunc(other.headers, func(r headerRule) bool { return same(r.from) })
+	})
 }
 
 var refuses = words("reject deny silent-drop tarpit block auth")

@@ -52,10 +52,18 @@ func TestLostProtectionBlocksTheStart(t *testing.T) {
 		"reqideny ^X-Admin",
 		"bind :443 ssl crt a.pem verify required ca-file ca.pem crl-file crl.pem",
 		"bind :81 interface eth1",
+		".if defined(FROM_THE_UNIT); http-request deny; .endif",
+		`.if "$FROM_THE_UNIT"; http-request deny; .endif`,
+		`http-request deny unless { src "${FROM_THE_UNIT-0.0.0.0/0}" }`,
+		"use_backend c if { hdr_sub(host) admin }; use_backend b if { hdr_end(host) .example.com }; backend c",
+		"use_backend c if { path_beg -i /admin }; backend c; http-request del-header X-User; server s 10.0.0.1:80",
+		"use_backend c if METH_POST; backend c; redirect scheme https unless { ssl_fc }; server s 10.0.0.1:80",
+		"use_backend c if { src 192.0.2.0/24 }; backend c; http-request del-header X-User; server s 10.0.0.1:80",
 	} {
 		translation{text, text, []string{"UNRESOLVED haproxy.cfg:10: "}}.run(t, "haproxy.cfg", twoBackends, "")
 	}
 	translation{"a line for each", "http-request deny if METH_PUT; http-request deny if METH_TRACE", []string{"UNRESOLVED haproxy.cfg:10: ", "UNRESOLVED haproxy.cfg:11: "}}.run(t, "haproxy.cfg", twoBackends, "")
+	translation{"servers of its own", "use_backend c if { path_beg -i /c }; backend c; http-request del-header X-User; server s 10.0.0.3:80", []string{"!danger"}}.run(t, "haproxy.cfg", twoBackends, "")
 	translation{"stricter than before", "http-request deny unless { path_beg -i /open }", []string{"!danger"}}.run(t, "haproxy.cfg", twoBackends, "")
 }
 

@@ -33,7 +33,7 @@ type scanner struct {
 	word    strings.Builder
 	words   []word
 	quote   byte
-	unknown []string // variables that have no value
+	unknown []string // variables that are not set, even if the line has a default
 	values  int      // bytes of the others
 }
 
@@ -152,7 +152,7 @@ func (s *scanner) variable() error {
 		}
 		used = 1 + end + 2
 		if instead, ok := strings.CutPrefix(rest[n:end], "-"); ok && !known {
-			value, known = instead, true
+			value = instead
 		}
 	}
 	if !known && name != "" {
@@ -173,6 +173,9 @@ var haproxySections = map[string]bool{
 	"log-forward": true, "http-errors": true, "fcgi-app": true, "crt-store": true, "traces": true, "acme": true, "log-profile": true, "ruleset": true,
 }
 
+// haproxy's unit may set variables that the operator's shell lacks.
+const unsetVariable = "is not set: import again with haproxy's environment variables, unless they lack it too"
+
 // scan reads the lines of a file and hands over those that count.
 func (h *haproxy) scan(s *source) {
 	for i, text := range s.lines {
@@ -187,13 +190,14 @@ func (h *haproxy) scan(s *source) {
 			continue
 		}
 		line := &statement{at: at, words: words}
-		if h.conditions.directive(h, line) || !h.conditions.met() {
-			continue
+		if h.conditions.met() || line.arg(0) == ".elif" {
+			for _, name := range unknown {
+				h.notes.add(blocking, at, "$"+name, unsetVariable)
+			}
 		}
-		for _, name := range unknown {
-			h.notes.add(blocking, at, "$"+name, "is not set: import again with haproxy's environment variables")
+		if !h.conditions.directive(h, line) && h.conditions.met() {
+			h.line(line)
 		}
-		h.line(line)
 	}
 	h.conditions.end(h)
 }

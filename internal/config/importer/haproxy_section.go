@@ -30,7 +30,7 @@ type proxy struct {
 	rules     []*rule            // made of ruleLines
 	listTests map[string][]*test // made of lists
 	variables map[string]string  // the fetch for which var(NAME) stands
-	guarded   bool               // it keeps some requests from its servers, or has none
+	guarded   bool               // it keeps some requests or headers from its servers, or has none
 	reads     bool               // its services can parse requests
 	upgraded  bool               // its `mode http` is from upgradeToHTTP
 

@@ -32,7 +32,7 @@ func (k *keepalived) mentionsBalancer(text string) bool {
 }
 
 var (
-	namesKeepalived = regexp.MustCompile(`(?i)\bkeepalived?(\.(service|pid|data|json))?($|[^\w/.-])|keepalived/\w+\.pid`)
+	namesKeepalived = regexp.MustCompile(`(?i)\bkeepalived?(\.(service|pid|data|json))?($|[^\w/.-])|keepalived/\w+\.pid|\[k\]eepalive|(stop|kill)[\w \t-]*keep(al|\b)|keepalived[_-](stop|kill)`)
 	inertText       = regexp.MustCompile(`(?m)^\s*#.*|/etc/keepalived\b`)
 )
 

@@ -31,7 +31,7 @@ func TestScanHaproxy(t *testing.T) {
 		"\tserver\ts\t10.0.0.1:80#c":              {"server", "s", "10.0.0.1:80"},
 	} {
 		got, unknown, err := scanHaproxy(line, &environment{lookup: variables})
-		if err != nil || len(unknown) > 0 || !slices.Equal(texts(got), want) {
+		if err != nil || len(unknown) != strings.Count(line, "${LOG-") || !slices.Equal(texts(got), want) {
 			t.Errorf("%s: got %q, %v, %v, want %q", line, texts(got), unknown, err, want)
 		}
 	}
