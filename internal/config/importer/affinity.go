@@ -1,7 +1,5 @@
 package importer
 
-import "slices"
-
 // shareTables keeps a client on one machine in all services that were made of one stick table.
 // `follow` is not transitive, so it is exact for two services. More agree on new clients by
 // `hash machine`, and follow the first where a client has moved.
@@ -20,15 +18,12 @@ func (s *setup) shareTables(notes *Notes) {
 		if o.follows = group[0]; o == group[0] {
 			o.follows = group[1]
 		}
-		switch {
-		case len(group) == 2, o.hasKeyword("hash"):
-		case o.hasKeyword("weight"), o.hasKeyword("leastconn"), o.hasKeyword("prio"):
-			notes.add(danger, o.at, "stick", "a service follows one other, so a client that first comes to a third may get two servers: replace `leastconn`, `weight` or `prio` by `hash machine` in all of them")
+		switch method := o.value("balance"); {
+		case len(group) == 2, method == "hash machine":
+		case method != "weighted_roundrobin":
+			notes.add(danger, o.at, "stick", "a service follows one other, so a client that first comes to a third may get two servers: use `balance hash machine` in all of them")
 		default:
-			o.lines = slices.DeleteFunc(o.lines, func(l line) bool {
-				return l.words[0] == "weighted_roundrobin" || slices.Equal(l.words, []string{"no", "hash"})
-			})
-			o.say(o.at, "hash", "machine")
+			o.lines[o.index("balance")].words = []string{"balance", "hash", "machine"}
 		}
 	}
 }

@@ -22,8 +22,8 @@ func TestChoiceByTheClientsAddress(t *testing.T) {
 		file, _, _ := translated(t, parseSource(t, c.name, c.text))
 		got := ""
 		for line := range strings.Lines(file) {
-			if strings.HasPrefix(line, "hash") {
-				got += strings.TrimSpace(line)
+			if strings.HasPrefix(line, "balance hash") {
+				got += strings.TrimSpace(strings.TrimPrefix(line, "balance"))
 			}
 		}
 		if got != c.want {

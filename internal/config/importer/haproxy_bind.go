@@ -190,9 +190,10 @@ var bindTreatments = merged(
 	protective(ownSocket, "mode", "user", "group", "uid", "gid"),
 	protective("pen listens on all interfaces of its own namespace: name an address in `listen`", "interface", "namespace"),
 	dangerous("pen always rejects invalid certificates", "crt-ignore-err", "ca-ignore-err"),
-	lost(noEqual, "transparent", "mss", "tcp-ut", "curves", "ecdhe", "tls-ticket-keys"),
-	unneeded(notNeeded, "defer-accept", "tfo", "v4v6", "allow-0rtt", "no-sslv3", "no-tlsv10", "no-tlsv11", "no-tls-tickets", "prefer-client-ciphers", "ciphersuites",
-		"id", "name", "nice", "process", "thread", "shards"),
+	lost(noEqual, "transparent", "mss", "tcp-ut", "curves", "ecdhe", "tls-ticket-keys", "defer-accept", "tfo", "allow-0rtt"),
+	lost(ownTLS, "ciphersuites"),
+	unneeded(ownTLS, "no-tls-tickets", "prefer-client-ciphers"),
+	unneeded(notNeeded, "v4v6", "no-sslv3", "no-tlsv10", "no-tlsv11", "id", "name", "nice", "process", "thread", "shards"),
 )
 
 // treat reports an option of a bind or a server.

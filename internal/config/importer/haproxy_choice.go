@@ -26,18 +26,16 @@ func (h *haproxy) choice(s *service, back *proxy, servers []backendServer, cooki
 	}
 	switch balance {
 	case "source": // backends with the same servers agree
-		s.say(at, "hash", "machine")
+		s.say(at, "balance", "hash", "machine")
 	case "leastconn", "first":
-		if !sticks && !cookie {
-			s.say(at, "roundrobin")
-		}
-		s.say(at, strings.Replace(balance, "first", "prio", 1))
+		s.say(at, "balance", strings.Replace(balance, "first", "prio", 1))
 	default:
-		if sticks {
-			s.say(at, "weighted_roundrobin", "sticky")
-		} else {
-			s.say(at, "weighted_roundrobin")
-		}
+		s.say(at, "balance", "weighted_roundrobin")
+	}
+	if sticks {
+		s.say(at, "sticky", "address")
+	} else if !cookie && balance != "source" {
+		s.say(at, "sticky", "off")
 	}
 	var all, backups []*server
 	for i := range servers {

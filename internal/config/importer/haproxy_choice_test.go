@@ -12,12 +12,12 @@ func TestMethodsAndBackups(t *testing.T) {
 		table = "stick-table type ip size 1k; "
 	)
 	for _, c := range []translation{
-		{"weights", "server b 10.0.0.2:80 weight 9", []string{"weighted_roundrobin\n", "server a 10.0.0.1:80 weight 1\n", "server b 10.0.0.2:80 weight 9\n", "!warning"}},
+		{"weights", "server b 10.0.0.2:80 weight 9", []string{"balance weighted_roundrobin\nsticky off\n", "server a 10.0.0.1:80 weight 1\n", "server b 10.0.0.2:80 weight 9\n", "!warning"}},
 		{"defaults for later servers", "default-server backup; server b 10.0.0.2:80", []string{"server a 10.0.0.1:80\n", "server b 10.0.0.2:80 backup\n", "!warning"}},
 		{"one backup at a time", b + c, []string{"server b 10.0.0.2:80 prio 1 backup\n", "server c 10.0.0.3:80 prio 2 backup\n", "!warning"}},
 		{"weighted backups", "balance static-rr; server d 10.0.0.4:80 backup weight 3; " + c, []string{"danger: balance static-rr"}},
 		{"all backups", b + c + "option allbackups", []string{"server c 10.0.0.3:80 backup\n", "!prio", "!warning"}},
-		{"clients stay", b + table + "stick on src", []string{"weighted_roundrobin sticky\n", "server b 10.0.0.2:80 backup sticky\n", "!warning"}},
+		{"clients stay", b + table + "stick on src", []string{"balance weighted_roundrobin\nsticky address\n", "server b 10.0.0.2:80 backup sticky\n", "!warning"}},
 		{"all clients stay", b + table + "stick on dst", []string{"danger: stick on dst", "fail back"}},
 	} {
 		c.run(t, "haproxy.cfg", "listen l; bind :80; server a 10.0.0.1:80; ", "")

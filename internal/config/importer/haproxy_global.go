@@ -2,6 +2,7 @@ package importer
 
 import (
 	"path"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -12,29 +13,34 @@ import (
 // globalWords are the words of the section global.
 var globalWords = merged(
 	map[string]treatment{"log": {translate: (*proxy).logTarget}},
-	kept("ca-base", "crt-base", "ssl-default-bind-ciphers", "ssl-default-bind-options", "ssl-server-verify", "hard-stop-after", "maxconn"),
+	kept("chroot", "ca-base", "crt-base", "ssl-default-bind-ciphers", "ssl-default-bind-options", "ssl-server-verify", "hard-stop-after", "maxconn"),
 	unneeded("`conn_max` limits the connections of a service; without it the limit follows from the memory and open files of the node",
-		"ulimit-n", "maxsslconn", "fd-hard-limit", "maxpipes"),
-	unneeded(byUnit, "daemon", "user", "group", "uid", "gid", "chroot", "pidfile", "master-worker", "mworker-max-reloads", "setcap"),
+		"ulimit-n", "fd-hard-limit", "maxpipes"),
+	unneeded(byUnit, "daemon", "user", "group", "uid", "gid", "pidfile", "master-worker", "setcap"),
 	unneeded("`penctl` queries and changes a running pen", "stats"),
 	unneeded(byItself, "nbproc", "nbthread", "cpu-map", "cpu-policy", "thread-groups", "thread-group", "noepoll", "nopoll", "nokqueue", "noevports", "nosplice", "noreuseport",
-		"nogetaddrinfo", "spread-checks", "max-spread-checks", "busy-polling", "numa-cpu-mapping", "no-memory-trimming", "tune", "profiling.tasks", "profiling.memory",
-		"server-state-base", "server-state-file", "strict-limits", "quiet", "debug", "zero-warning", "close-spread-time", "warn-blocked-traffic-after"),
-	unneeded("pen offers TLS 1.2 and 1.3 with secure defaults", "ssl-default-bind-ciphersuites", "ssl-dh-param-file", "ssl-default-server-ciphers", "ssl-default-server-ciphersuites"),
+		"nogetaddrinfo", "spread-checks", "max-spread-checks", "busy-polling", "numa-cpu-mapping", "no-memory-trimming", "profiling.tasks", "profiling.memory",
+		"server-state-base", "server-state-file", "strict-limits", "quiet", "debug", "zero-warning", "warn-blocked-traffic-after", "tune.maxaccept", "tune.maxpollevents", "tune.pipesize", "tune.ssl.cachesize"),
+	lost(noEqual, "maxsslconn", "mworker-max-reloads", "close-spread-time"),
+	lost(ownTLS, "ssl-default-bind-ciphersuites", "ssl-default-server-ciphers", "ssl-default-server-ciphersuites"),
+	unneeded("pen exchanges keys by ECDHE, not DHE", "ssl-dh-param-file", "tune.ssl.default-dh-param"),
+	lost("a request head may have 64 KiB", "tune.bufsize", "tune.maxrewrite", "tune.http.maxhdr"),
 	unneeded(noLog, "log-send-hostname", "log-tag", "localpeer"),
 	unneeded(notNeeded, "node", "description", "external-check", "insecure-fork-wanted", "expose-experimental-directives", "presetenv", "setenv"),
 	dangerous("pen sends the chain that is in a certificate's file: append the intermediate certificates to it", "issuers-chain-path"),
 	protective(ownSocket, "unix-bind"),
 )
 
+// tls13Suite matches each of the three suites that pen offers with TLS 1.3.
+var tls13Suite = regexp.MustCompile(`TLS_(AES_128_GCM|AES_256_GCM|CHACHA20_POLY1305)_`)
+
 // globalWord takes a line of the section global over.
 func (h *haproxy) globalWord(s *statement) {
 	name := s.arg(0)
-	if strings.HasPrefix(name, "tune.") {
-		name = "tune"
-	}
 	t, ok := globalWords[name]
 	switch {
+	case strings.HasSuffix(name, "-ciphersuites") && len(tls13Suite.FindAllString(s.arg(1), -1)) == 3:
+		h.notes.add(needless, s.at, name, byItself)
 	case !ok:
 		h.notes.add(missing, s.at, s.subject(1), unknownWord)
 	case name == "setenv", name == "presetenv":
@@ -78,8 +84,8 @@ func (h *haproxy) tlsDefaults(lines []line) []line {
 	}
 	if s := h.global.get("ssl-default-bind-options"); s != nil {
 		for i, option := range s.args(0) {
-			if option == "strict-sni" {
-				h.notes.add(blocking, s.at, option, bindTreatments[option].text)
+			if _, ok := bindTreatments[option]; ok {
+				h.treat(bindTreatments, s, option)
 			} else if !says("ssl_option") {
 				lines = append(lines, h.tlsVersions(s.at, option, s.arg(i+1))...)
 			}

@@ -84,7 +84,7 @@ func (h *haproxy) cookie(s *service, p, back *proxy) bool {
 	}
 	h.notes.add(needless, from.at, "cookie", "the cookie has other values, so each browser gets a new server once")
 	s.readRequests()
-	s.say(from.at, "cookie", name)
+	s.say(from.at, "sticky", "cookie", name)
 	s.say(from.at, append([]string{"cookie_attributes"}, h.cookieAttributes(from)...)...)
 	return true
 }

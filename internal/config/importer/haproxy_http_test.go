@@ -36,7 +36,7 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 			[]string{"header response set A back\nheader response set A front\n"},
 		},
 
-		{"cookie", "cookie SRV insert indirect nocache; server b 10.0.0.2:80 cookie b", []string{"cookie SRV\n", "\nhttp\n", "!\nroundrobin", "!warning"}},
+		{"cookie", "cookie SRV insert indirect nocache; server b 10.0.0.2:80 cookie b", []string{"cookie SRV\n", "\nhttp\n", "!sticky off", "!warning"}},
 		{"cookie of the application", "cookie JSESSIONID prefix", []string{"cookie JSESSIONID-server\n", "warning: cookie"}},
 		{"cookie for a domain", "cookie SRV insert domain .a.org", []string{"cookie SRV\ncookie_attributes Domain=a.org SameSite=unset\n", "!warning"}},
 		{"cookie attributes", "cookie SRV insert httponly secure attr SameSite=None maxlife 8h", []string{"cookie_attributes Max-Age=28800 SameSite=None Secure\n", "!warning"}},

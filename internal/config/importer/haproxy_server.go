@@ -48,10 +48,10 @@ var serverTreatments = merged(
 	dangerous("pen reaches servers directly", "socks4", "namespace", "check-via-socks4"),
 	dangerous("a server's state depends only on its own checks and on connection failures", "track"),
 	dangerous("connections to backup servers stay open when a server recovers: `penctl server NAME close` ends them", "on-marked-up"),
-	unneeded("`pen --check` rejects a name that does not resolve; `resolve` follows later changes", "init-addr"),
+	lost("`pen --check` rejects a name that does not resolve; `resolve` follows later changes", "init-addr"),
 	lost(noEqual, "observe", "on-error", "error-limit", "downinter", "resolve-net", "resolve-opts", "minconn", "maxqueue", "tcp-ut", "ssl-max-ver", "ssl-min-ver", "force-tlsv12", "force-tlsv13", "check-alpn"),
-	unneeded(notNeeded, "no-agent-check", "id", "tfo", "no-tfo", "max-reuse", "pool-low-conn", "pool-max-conn", "pool-purge-delay", "ciphers", "ciphersuites",
-		"no-sslv3", "no-tlsv10", "no-tlsv11", "ssl-reuse", "no-ssl-reuse", "tls-tickets", "no-tls-tickets", "allow-0rtt"),
+	lost(noEqual, "tfo", "allow-0rtt", "max-reuse", "pool-max-conn", "pool-purge-delay", "ciphers", "ciphersuites", "no-ssl-reuse", "no-tls-tickets"),
+	unneeded(notNeeded, "no-agent-check", "id", "no-tfo", "pool-low-conn", "no-sslv3", "no-tlsv10", "no-tlsv11", "ssl-reuse", "tls-tickets"),
 )
 
 // serverLine is a server with the default-server lines that precede it.
@@ -140,6 +140,8 @@ func (p *proxy) serverAddress(b *backendServer, s *statement, i int) bool {
 	case host == "" || host == "0.0.0.0" || host == "*":
 		p.h.notes.add(danger, s.at, s.subject(i+1), "pen connects to configured servers, not to the client's original destination")
 		return false
+	case strings.HasPrefix(host, "/") && p.h.global.has("chroot"): // haproxy connects from inside it
+		host = p.h.file("chroot", "."+host)
 	}
 	b.address, b.destination = host, port
 	if number, err := strconv.Atoi(strings.TrimPrefix(port, "+")); port != "" && (err != nil || number > 65535 || number < -65535) {

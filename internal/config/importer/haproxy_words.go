@@ -26,6 +26,7 @@ const (
 	byItself     = "pen does this automatically"
 	notNeeded    = "not needed with pen"
 	noEqual      = "pen has no such setting"
+	ownTLS       = "pen offers TLS 1.2 and 1.3, with its own ciphers and with session tickets"
 	noLog        = "log lines have a fixed set of keys: see access_log and http_log"
 )
 
@@ -130,11 +131,11 @@ var proxyWords = merged(
 	unneeded(byItself, "option redispatch", "redispatch", "retries", "option clitcpka", "option splice-auto", "option splice-request",
 		"option splice-response", "option contstats", "option socket-stats", "option tcp-smart-accept", "option tcp-smart-connect",
 		"tcp-response inspect-delay"),
-	unneeded("connections stay open between requests, until `idle_timeout`", "option http-server-close", "option httpclose", "option forceclose", "timeout http-keep-alive"),
-	unneeded("a client has 10 s for the head of a request", "timeout http-request"),
+	lost("connections stay open between requests, until `idle_timeout`", "option http-server-close", "option httpclose", "option forceclose", "timeout http-keep-alive"),
+	lost("a client has 10 s for the head of a request", "timeout http-request"),
 	lost("pen refuses invalid HTTP", "option accept-invalid-http-request", "option accept-invalid-http-response"),
-	lost(noEqual, "option http-buffer-request", "option nolinger", "hash-balance-factor", "load-server-state-from-file", "timeout client-fin", "timeout server-fin"),
-	unneeded(notNeeded, "option http-keep-alive", "option http-pretend-keepalive", "option http-no-delay", "option prefer-last-server", "option http-use-htx", "option http-ignore-probes",
+	lost(noEqual, "option http-buffer-request", "option http-ignore-probes", "option nolinger", "hash-balance-factor", "load-server-state-from-file", "timeout client-fin", "timeout server-fin"),
+	unneeded(notNeeded, "option http-keep-alive", "option http-pretend-keepalive", "option http-no-delay", "option prefer-last-server", "option http-use-htx",
 		"timeout tarpit", "description", "id", "fullconn", "bind-process", "option abortonclose", "dynamic-cookie-key", "server-state-file-name", "external-check"),
 )
 
@@ -159,6 +160,8 @@ func (h *haproxy) word(p *proxy, s *statement) {
 		words = 1
 	}
 	switch {
+	case s.text(0) == "timeout http-request 10s": // as in pen
+		h.markTranslated(s.at)
 	case !ok:
 		p.note(danger, s.at, s.subject(words), unknownWord)
 	case t.translate != nil:

@@ -134,7 +134,9 @@ func (k *keepalived) checkWords(c *check, words []*block) {
 			}
 		case "delay_before_retry":
 			c.fast = k.seconds(w)
-		case "warmup", "alpha", "http_protocol", "enable_sni", "helo_name", "fast_recovery", "log_all_failures":
+		case "alpha", "http_protocol", "helo_name":
+			k.say(missing, w, w.arg(0), noEqual)
+		case "warmup", "enable_sni", "fast_recovery", "log_all_failures":
 			k.say(needless, w, w.arg(0), byItself)
 		default:
 			k.say(danger, w, w.subject(1), "the check runs without this option: `health exec` can run your own check")

@@ -10,13 +10,14 @@ import (
 
 // virtualWords are the words of a virtual_server that need no code.
 var virtualWords = merged(
-	unneeded(byItself, "warmup", "alpha", "omega", "ha_suspend", "hysteresis", "smtp_alert_off",
-		"no_smtp_alert"),
+	unneeded(byItself, "warmup", "ha_suspend"),
+	lost("a server that fails its check loses its remembered clients too", "inhibit_on_failure"),
+	lost(noEqual, "alpha", "omega", "hysteresis"),
 	lost(noMail, "smtp_alert"),
 	dangerous("a service stays up as long as one server is available", "quorum", "quorum_up", "quorum_down"),
 	lost("clients are identified by their full address", "persistence_granularity", "persistence_engine"),
 	lost("pen does not rewrite packets", "flag-1", "flag-2", "flag-3", "sh-port", "sh-fallback", "mh-port", "mh-fallback"),
-	unneeded(notNeeded, "ip_family", "inhibit_on_failure", "hashed", "nat_mask"),
+	unneeded(notNeeded, "ip_family", "nat_mask"),
 )
 
 // virtualServer takes a service of the kernel's balancer (LVS) over.
@@ -158,23 +159,23 @@ func (k *keepalived) method(s *service, method, persistent *block, direct bool) 
 	if persistent != nil {
 		s.say(persistent.at, "tracking", cmp.Or(persistent.arg(1), "360"))
 	} else if name != "sh" && name != "mh" {
-		s.say(method.at, "roundrobin")
+		s.say(method.at, "sticky", "off")
 	}
 	if name != "" && !schedulers[name] {
-		k.notes.add(danger, method.at, method.subject(2), "clients are spread over all servers now: `prio` uses them one after the other")
+		k.notes.add(danger, method.at, method.subject(2), "clients are spread over all servers now: `balance prio` uses them one after the other")
 	}
 	switch name {
 	case "lc", "wlc", "sed", "nq", "fo", "ovf", "":
-		s.say(method.at, "weight")
+		s.say(method.at, "balance", "weight")
 		weighted = true
 	case "sh", "mh":
-		s.say(method.at, "hash", "machine")
+		s.say(method.at, "balance", "hash", "machine")
 	default:
 		switch {
 		case weighted && persistent != nil:
-			s.say(method.at, "hash", "machine")
+			s.say(method.at, "balance", "hash", "machine")
 		case weighted:
-			s.say(method.at, "hash")
+			s.say(method.at, "balance", "hash")
 		}
 	}
 	weigh(servers, weighted)

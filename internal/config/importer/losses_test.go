@@ -95,9 +95,10 @@ func TestNoSilentLossOfKeepalived(t *testing.T) {
 		{"word of another check", server + "TCP_CHECK {; path /; name a; status_code 200; }; }", []string{"health tcp\n", "warning: path"}},
 		{"defaults of keepalived", server + "HTTP_GET {; }; }", []string{"health http / 200-299\nhealth_interval 60\nhealth_fast_interval 3\nhealth_timeout 5\nhealth_rise 1\nhealth_fall 2\nhealth_all_down refuse\n"}},
 		{"unchecked server", server + "HTTP_GET {; }; }; real_server 10.0.0.2 80 {; }", []string{"danger: server without a check"}},
-		{"no persistence", "lb_algo rr; persistence_timeout 0; " + server + "}", []string{"roundrobin\n", "!tracking"}},
+		{"no persistence", "lb_algo rr; persistence_timeout 0; " + server + "}", []string{"sticky off\n", "!tracking"}},
+		{"down until checked", "alpha; " + server + "}", []string{"warning: alpha"}},
 		{"failover", "lb_algo fo; " + server + "}", []string{"danger: lb_algo fo"}},
-		{"maglev", "lb_algo mh; " + server + "}", []string{"hash machine", "!roundrobin"}},
+		{"maglev", "lb_algo mh; " + server + "}", []string{"hash machine", "!sticky off"}},
 		{"script", "}; vrrp_instance a {; virtual_ipaddress {; 10.0.0.9; }; track_script {; vpn; }; }; vrrp_script vpn {; script \"pidof openvpn\"", []string{"pidof openvpn\n"}},
 		{"mail", "}; global_defs {; notification_email {; root; }", []string{"warning: notification_email"}},
 		{
@@ -106,6 +107,23 @@ func TestNoSilentLossOfKeepalived(t *testing.T) {
 		},
 	} {
 		c.run(t, "keepalived.conf", "virtual_server 10.0.0.10 80 {; ", "; }")
+	}
+}
+
+func TestOnlyHarmlessWordsPassWithoutAWarning(t *testing.T) {
+	const suites = "ssl-default-bind-ciphersuites TLS_AES_256_GCM_SHA384"
+	for _, c := range []translation{
+		{"socket in a chroot", "chroot /jail", []string{"server a /jail/run/a.sock", "!warning"}},
+		{"socket without a chroot", "daemon", []string{"server a /run/a.sock", "!warning"}},
+		{"tuning of speed", "tune.maxaccept 10", []string{"!warning"}},
+		{"tuning of limits", "tune.bufsize 131072", []string{"warning: tune.bufsize"}},
+		{"one suite", suites, []string{"warning: ssl-default-bind-ciphersuites"}},
+		{"all suites", suites + ":TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256", []string{"!warning"}},
+		{"same time for the head", "defaults; timeout http-request 10s", []string{"!warning"}},
+		{"more time for the head", "defaults; timeout http-request 1m", []string{"warning: timeout http-request"}},
+		{"closed connections", "defaults; option httpclose", []string{"warning: option httpclose"}},
+	} {
+		c.run(t, "haproxy.cfg", "global; ", "; listen web; bind :80; server a /run/a.sock")
 	}
 }
 
