@@ -63,7 +63,7 @@ func (s *clusterStatus) idleSurvivor() warning {
 	case !self.FallbackEnabled && slices.ContainsFunc(s.Members, func(m cluster.MemberStatus) bool { return m.Role == cluster.RoleLearner }):
 		state, fix = "not held here, since the learner may have become a voter", "start the other voter, or see cluster recover if it is lost"
 	case self.DiskStuck && s.HearsMajority(): // the other node is the one to take it
-	case self.Drained:
+	case self.Drained && s.KnowsSettings: // otherwise only the takeover can undrain it
 		state, fix = "this node is drained and does not take it", fmt.Sprintf("`cluster undrain %s` works without the other node", s.nameOf(self))
 	case s.unmet != nil:
 		state, fix = "this node cannot hold it: "+s.unmet.Error(), "fix that first"

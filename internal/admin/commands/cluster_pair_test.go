@@ -33,3 +33,11 @@ func TestWhatAPairNeedsFromTheOperator(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainedSurvivorWithoutSettingsIsAdvisedToTakeOver(t *testing.T) {
+	s := &clusterStatus{Address: &vipStatus{}}
+	s.NodeStatus = cluster.NodeStatus{Voters: 2, Members: []cluster.MemberStatus{{Self: true, Alive: true, Drained: true, Role: cluster.RoleVoter}}}
+	if got := s.idleSurvivor().Fix; !strings.Contains(got, "`cluster takeover`") {
+		t.Errorf("got %q, want the takeover: undrain is refused without the settings", got)
+	}
+}
