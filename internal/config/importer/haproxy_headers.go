@@ -92,7 +92,11 @@ func (p *proxy) header(s *statement, action state.HeaderAction, name, value, con
 	if strings.Contains(value, "%[ssl_c_der,base64]") && hasCertificate.MatchString(condition) {
 		condition = ""
 	}
-	value = variables.Replace(strings.Join(strings.Fields(value), " "))
+	spaced := strings.Join(strings.Fields(value), " ")
+	if spaced != strings.TrimSpace(value) {
+		p.note(missing, s.at, s.subject(3), "each run of white space in the value becomes one space")
+	}
+	value = variables.Replace(spaced)
 	r.Value, r.clients = strings.ReplaceAll(value, "\x00", "%"), p.tlsCondition(condition)
 	switch err := r.Check(); {
 	case r.clients == 0:
@@ -101,7 +105,7 @@ func (p *proxy) header(s *statement, action state.HeaderAction, name, value, con
 		with, without := r, r
 		with.Value, with.clients, without.Value, without.clients = "1", r.clients&secure, "0", r.clients&plain
 		p.headers = append(p.headers, with, without)
-	case strings.Contains(value, "%"):
+	case strings.Contains(value, "%"), strings.Contains(spaced, "%[") && strings.Contains(spaced, "]_"): // the latter would extend a variable's name
 		p.headers = append(p.headers, r.lose(p.note, "a value of `header` can contain only text and a few variables, such as $client")...)
 	case err != nil:
 		p.headers = append(p.headers, r.lose(p.note, "`header` refuses this rule: "+err.Error())...)

@@ -23,6 +23,8 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 		{"header with a condition", "http-request set-header X-A b if { path /c }", []string{"header request remove X-A\n", "warning: http-request set-header X-A: `header` has no conditions"}},
 		{"header by a pattern", "http-request del-header X- -m beg", []string{"!header request", "danger: http-request del-header"}},
 		{"unknown sample", "http-request set-header X-A %[uuid()]", []string{"header request remove X-A\n", "warning: http-request set-header X-A: a value"}},
+		{"text joined to a sample", "http-request set-header X-A %[src]_cert", []string{"header request remove X-A\n", "warning: http-request set-header X-A: a value"}},
+		{"two spaces", `http-request set-header X-A "b  c"`, []string{"X-A b c\n", "warning: http-request set-header X-A: each run"}},
 		{"TLS as a value", tls + "http-request set-header X-A %[ssl_fc]", []string{"listen 80\nheader request set X-A 0\n", "a.pem\nheader request set X-A 1\n", "!warning"}},
 		{"certificate", tls + "http-request set-header X-A %[ssl_c_der,base64] if { ssl_c_used } { ssl_c_verify 0 }", []string{"header request set X-A $client_cert\n", "!warning"}},
 		{"header of a setting", "unique-id-header X-A; option originalto", []string{"header request remove X-A\nheader request remove X-Original-To\n"}},
