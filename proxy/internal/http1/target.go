@@ -33,6 +33,9 @@ func TargetOf(head []byte) (t Target) {
 		}
 	}
 	_, port := cutBefore(t.Host[bytes.IndexByte(t.Host, ']')+1:], ":")
+	if bytes.IndexByte(port, ',') >= 0 { // a list of names stays whole, for the routes to refuse
+		port = nil
+	}
 	t.Method, t.Host = method, t.Host[:len(t.Host)-len(port)]
 	t.Path, t.Query = cutBefore(uri, "?#")
 	if absolute && len(t.Path) == 0 { // http://host is http://host/

@@ -84,13 +84,16 @@ func New(routes state.Routes) *Table {
 //
 // It returns an error beside the match if the path is ambiguous: a reading of what the server would
 // get has another match, or leaves the prefix that the match strips. So it does for a name that is
-// too long to compare, which would get past a wildcard that refuses it.
+// too long to compare, or a list of names: either would get past a route that refuses it.
 func (t *Table) Find(host, urlPath []byte) (Match, error) {
 	var room [state.MaxHostName]byte
 	name := canonicalHost(room[:0], host)
 	m := t.find(name, urlPath)
 	if t.hasWildNames && len(name) == 0 && len(host) > state.MaxHostName {
 		return m, errLongName
+	}
+	if (t.hasWildNames || len(t.exact) > 0) && bytes.IndexByte(host, ',') >= 0 {
+		return m, errNameList
 	}
 	if !t.hasPaths || hasOneReading(urlPath) {
 		return m, nil
@@ -116,6 +119,7 @@ func (t *Table) Find(host, urlPath []byte) (Match, error) {
 
 var (
 	errClimbs   = errors.New("it climbs out of the stripped prefix")
+	errNameList = errors.New("the host name contains a comma, so a server may read it as a list")
 	errLongName = fmt.Errorf("the host name has more than %d characters", state.MaxHostName)
 )
 
@@ -140,7 +144,7 @@ func (t *Table) find(host, urlPath []byte) Match {
 
 // findDomain returns the best match among "*" and names like "*.example.com", and its name.
 func (t *Table) findDomain(host, urlPath []byte) (_ Match, name string) {
-	for i := 1; i < len(host); i++ {
+	for i := range host {
 		if host[i] != '.' {
 			continue
 		}

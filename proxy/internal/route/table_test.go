@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"pen/proxy/internal/http1"
 	"pen/state"
 )
 
@@ -23,7 +24,7 @@ func TestPrecedence(t *testing.T) {
 	for url, want := range map[string]string{
 		"a.test": "a.test", "A.Test./": "a.test", "a.test/api": "a.test/api", "a.test/api/": "a.test/api", "a.test/apiary": "a.test", "a.test/API": "a.test",
 		"a.test/api/v2/x": "a.test/api/v2", "a.test/status": "a.test", "b.test/only": "b.test/only", "b.test/other": "*.test",
-		"x.y.eu.test/": "*.eu.test", "eu.test/": "*.test", "test/": "*", ".test/": "*", "/status": "*/status", "": "*",
+		"x.y.eu.test/": "*.eu.test", "eu.test/": "*.test", "test/": "*", ".test/": "*.test", "/status": "*/status", "": "*",
 		"a.test/api/a%2Fb//c/../d": "a.test/api", "a.test/100%": "a.test", strings.Repeat("a", 248) + ".test.": "*.test",
 	} {
 		host, path := state.SplitPattern(url)
@@ -39,6 +40,16 @@ func TestLongNameGetsPastNoWildcard(t *testing.T) {
 		table := New(state.Routes{pattern: {To: "closed"}, "*": {To: "open"}})
 		if got, err := table.Find(host, nil); (err != nil) != refused || got.Service != "open" {
 			t.Errorf("route %s: got %v, %v; want an error: %v", pattern, got, err, refused)
+		}
+	}
+}
+
+func TestListOfNamesGetsPastNoRoute(t *testing.T) {
+	for pattern, refused := range map[string]bool{"a*": true, "*.test": true, "a.test": true, "*/admin": false} {
+		table := New(state.Routes{pattern: {To: "closed"}, "*": {To: "open"}})
+		target := http1.TargetOf([]byte("GET / HTTP/1.1\r\nHost: x:80, a.test, y\r\n\r\n"))
+		if _, err := table.Find(target.Host, target.Path); (err != nil) != refused {
+			t.Errorf("route %s: got %v; want an error: %v", pattern, err, refused)
 		}
 	}
 }
