@@ -86,9 +86,10 @@ var meddlings = []meddling{
 	},
 	{
 		name: "guard killed again and again", do: func(t testing.TB, s *suite, holder *lab.Node) {
+			guard := 0
 			for range 4 {
-				guard := 0
-				if !rig.Eventually(rig.Patience, func() bool { guard = s.Pen(holder).Guard(); return guard != 0 }) {
+				killed := guard // it is still listed while it dies
+				if !rig.Eventually(rig.Patience, func() bool { guard = s.Pen(holder).Guard(); return guard != 0 && guard != killed }) {
 					t.Fatal("no guard comes after the one that was killed")
 				}
 				must(t, syscall.Kill(guard, syscall.SIGKILL))
