@@ -88,6 +88,7 @@ func TestDiskOfTheHolder(t *testing.T) {
 func testDiskOfTheHolder(t *testing.T, harm func(*sickDisk), want string) {
 	disks := [3]*sickDisk{{}, {}, {}}
 	c := newTestCluster(t, 3)
+	c.hb = time.Second // a longer pause of the machine starts an election before the fault is known
 	c.opened = func(i int, n *Node) {
 		n.store.Health.Inject = disks[i].under
 		n.unreplicated.own = func() state.Command { return visitOf(i) }
