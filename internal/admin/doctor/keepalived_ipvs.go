@@ -14,8 +14,8 @@ import (
 	"pen/vip"
 )
 
-// keepalivedRuns finds a keepalived running beside pen. One that is known to be in another network
-// namespace is harmless and ignored.
+// keepalivedRuns finds a keepalived in pen's network namespace. One in another namespace, such as a
+// container's, is harmless.
 func keepalivedRuns(m *machine) ([]facts.Problem, error) {
 	if len(m.local.VIPs) == 0 {
 		return nil, nil
@@ -24,13 +24,9 @@ func keepalivedRuns(m *machine) ([]facts.Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	own, _ := os.Readlink(m.proc + "/self/ns/net")
 	for _, dir := range dirs {
 		comm, err := os.ReadFile(dir + "/comm")
-		if err != nil || strings.TrimSpace(string(comm)) != "keepalived" {
-			continue
-		}
-		if its, err := os.Readlink(dir + "/ns/net"); err == nil && its != own {
+		if err != nil || strings.TrimSpace(string(comm)) != "keepalived" || !m.sharesNetwork(dir) {
 			continue
 		}
 		return []facts.Problem{{
@@ -40,6 +36,15 @@ func keepalivedRuns(m *machine) ([]facts.Problem, error) {
 		}}, nil
 	}
 	return nil, nil
+}
+
+// sharesNetwork reports whether the process with this directory in /proc still runs, and in pen's
+// network namespace. Its link ns/net may be read only by whoever may trace it. But each namespace
+// also has its own files under net, which everybody can see.
+func (m *machine) sharesNetwork(dir string) bool {
+	own, ownErr := os.Stat(m.proc + "/self/net/dev")
+	its, err := os.Stat(dir + "/net/dev")
+	return ownErr == nil && err == nil && os.SameFile(own, its)
 }
 
 // ipvsTakesClients finds IPVS services on pen's ports, left by keepalived or ipvsadm.
