@@ -34,6 +34,9 @@ func (d *daemon) Change(ctx context.Context, by string, ops []state.Op, local fu
 	return nil
 }
 
+// CatchUp implements commands.Daemon.
+func (d *daemon) CatchUp(ctx context.Context) { d.hooks.catchUp(ctx) }
+
 // changeState commits a change of the state and applies it to the data plane.
 func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, forced bool) error {
 	if err := d.committer.changeable(forced); err != nil {

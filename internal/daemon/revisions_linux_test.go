@@ -397,3 +397,20 @@ func TestAStandaloneNodeWaitsForThePortOfItsRevision(t *testing.T) {
 		w.await("the listener", func() bool { return w.nodes[0].proxy.Address(state.DefaultService) != "" })
 	})
 }
+
+// A follower learns of a commit only with the leader's next message.
+func TestBackupAndRestoreKnowOfAChangeOnAnotherNode(t *testing.T) {
+	inWorld(t, quorum, false, func(w *world) {
+		for i, changer := range w.nodes {
+			other := w.nodes[(i+1)%len(w.nodes)].daemon
+			ask(changer.daemon, "timeout 7")
+			ask(other, w.expand("cluster backup $DIR/backup"))
+			time.Sleep(time.Second)
+			ask(changer.daemon, "timeout 8")
+			w.wantIn("restore", ask(other, w.expand("cluster restore $DIR/backup")), ": 1 settings changed")
+			w.wantIn("timeout", ask(other, "timeout"), "7")
+			ask(other, "timeout 9")
+			time.Sleep(time.Second)
+		}
+	})
+}

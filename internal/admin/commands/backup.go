@@ -115,11 +115,12 @@ func (h *Handler) backupPath(r request) (string, error) {
 	return filepath.Join(dir, name), nil
 }
 
-func (h *Handler) backup(_ context.Context, r request) error {
+func (h *Handler) backup(ctx context.Context, r request) error {
 	path, err := h.backupPath(r)
 	if err != nil {
 		return replyError(r.w, err)
 	}
+	h.CatchUp(ctx)
 	v := h.State.View() // unlike a snapshot, it has the changes that were forced
 	head := backupHead{
 		Cluster: h.Local().Cluster, Version: h.Version, Time: time.Now().UTC().Truncate(time.Second),

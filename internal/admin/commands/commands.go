@@ -39,6 +39,8 @@ type Daemon interface {
 	Author(by string) string
 	// Ready returns an error while this node does not know the settings.
 	Ready() error
+	// CatchUp tries to bring the changes made on other nodes into the view; that needs a quorum.
+	CatchUp(context.Context)
 	// Changeable returns an error if they can not be changed now; forced means without a quorum.
 	Changeable(forced bool) error
 	// Change changes the state and the local settings, completely or not at all.

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +18,8 @@ type alone struct {
 func (a alone) Local() *config.Local { return &a.local }
 
 func (alone) Ready() error { return nil }
+
+func (alone) CatchUp(context.Context) {}
 
 func TestEveryWordIsAnswered(t *testing.T) {
 	missing := config.Unhandled(func(name string) bool { return words[name].do != nil })

@@ -56,6 +56,7 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	if mine := h.Local().Cluster; head.Cluster != mine && !foreign {
 		return "", fmt.Errorf("%s is a backup of %s, and this is %s: add `force` to restore it anyway", path, head.origin(), backupHead{Cluster: mine}.origin())
 	}
+	h.CatchUp(ctx) // a change that the view lacks would not be undone
 	have, skipsClients := h.State.View(), head.Clients && r.force
 	head.Clients = head.Clients && !skipsClients
 	ops := append(state.Diff(have, v), state.MissingBans(have, v, state.At(time.Now()))...)
