@@ -70,7 +70,8 @@ func (e *Elector) LeadershipReason(term uint64) string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	c := e.candidacy
-	if c.reason == "" || term <= c.afterTerm || time.Since(c.at) > 2*e.Timeout() {
+	// The term for which it stood counts however long the disks took, and a later one only as a retry.
+	if c.reason == "" || term <= c.afterTerm || term > c.afterTerm+1 && time.Since(c.at) > 2*e.Timeout() {
 		return ChangeRaftTimer
 	}
 	return c.reason
