@@ -157,6 +157,7 @@ func (m *machine) start() {
 			return
 		}
 		s.demand(runs, err == nil && (restarts || p.stopping), "%s exits: %v", m, err)
+		m.leaveDataDir() // after a write that hangs, only a real exit would unlock it
 		if p.die(); !p.stopping {
 			m.start()
 		}
@@ -175,11 +176,16 @@ func (m *machine) kill() {
 		return
 	}
 	m.die()
+	m.leaveDataDir()
+	m.terminate()
+	m.site.rewire()
+}
+
+// leaveDataDir gives the next process a copy of the data directory.
+func (m *machine) leaveDataDir() {
 	from := m.dataDir()
 	m.dirs++
 	copyDir(from, m.dataDir())
-	m.terminate()
-	m.site.rewire()
 }
 
 // Write takes the log.
