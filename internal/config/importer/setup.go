@@ -138,12 +138,16 @@ func (s *service) readRequests() {
 // serve adds a service, unless its place is taken or there are as many as pen has. It reports
 // whether it has.
 func (s *setup) serve(o *service, subject string, notes *Notes) bool {
-	if len(s.services) >= state.MaxServices {
-		notes.add(danger, o.at, subject, fmt.Sprintf("the limit is %d services, and each address and port is one", state.MaxServices))
+	if other := s.overlapping(o); other != nil && o.listen != "" {
+		level, text := danger, fmt.Sprintf("the service of line %d listens there already", other.at.Line)
+		if _, all := isBare(other.listen); all && other.listen != o.listen && !strings.HasPrefix(o.listen, ":::") {
+			level, text = blocking, text+", and now gets these clients, without the rules of this address: give each service its own addresses"
+		}
+		notes.add(level, o.at, subject, text)
 		return false
 	}
-	if at, taken := s.listens(o); taken && o.listen != "" {
-		notes.add(danger, o.at, subject, fmt.Sprintf("the service of line %d listens there already", at.Line))
+	if len(s.services) >= state.MaxServices {
+		notes.add(danger, o.at, subject, fmt.Sprintf("the limit is %d services, and each address and port is one", state.MaxServices))
 		return false
 	}
 	if len(o.servers) > state.MaxServers {
@@ -157,18 +161,17 @@ func (s *setup) serve(o *service, subject string, notes *Notes) bool {
 	return true
 }
 
-// listens reports whether a service waits for clients where another one wants to, and since which
-// line.
-func (s *setup) listens(o *service) (config.Pos, bool) {
+// overlapping returns the service that waits for clients where o wants to, or nil.
+func (s *setup) overlapping(o *service) *service {
 	port, any := isBare(o.listen)
 	for _, other := range s.services {
 		otherPort, otherAny := isBare(other.listen)
 		same := other.listen == o.listen || any && strings.HasSuffix(other.listen, ":"+port) || otherAny && strings.HasSuffix(o.listen, ":"+otherPort)
 		if same && other.udp == o.udp {
-			return other.at, true
+			return other
 		}
 	}
-	return config.Pos{}, false
+	return nil
 }
 
 // isBare reports whether the address stands for all of the machine's, and gives its port.
