@@ -15,10 +15,10 @@ const forwardedFor = "X-Forwarded-For"
 func (f *frontend) forwardFor(back *proxy, clients schemes) (rules []headerRule, ifNone *statement) {
 	r := headerRule{HeaderRule: state.HeaderRule{Action: state.HeaderAdd, Name: forwardedFor, Value: "$client"}, section: back}
 	for _, p := range []*proxy{f.proxy, back} {
-		if p.set["option forwardfor"] == nil || !back.http() && !f.http() {
+		if p.set["option forwardfor"] == nil || !p.http() || p.upgraded {
 			continue
 		}
-		r.from = p.get("option forwardfor")
+		r.from, r.Name = p.get("option forwardfor"), forwardedFor // the backend's name counts, even the default
 		args := r.from.args(0)
 		if i := slices.Index(args, "header"); i >= 0 {
 			r.Name = r.from.arg(i + 1)

@@ -21,6 +21,8 @@ func TestForwardedHeadersKeepTheirValues(t *testing.T) {
 		{"one backend asks", "use_backend b if { path /b }; backend b; server s 10.0.0.2:80; " + option, []string{"service b\nheader request add X-Forwarded-For $client\n", "!service web-2\nheader", "!warning"}},
 		{"if-none", "option forwardfor if-none", []string{"http_forwarded keep\n", "!header", "!warning"}},
 		{"another header", "option forwardfor header X-Real-IP", []string{"header request add X-Real-IP $client\n", "!X-Forwarded", "!warning"}},
+		{"the backend names the header", "option forwardfor header X-Real-IP; default_backend b; backend b; server s 10.0.0.2:80; " + option, []string{"header request add X-Forwarded-For $client\n", "!X-Real-IP", "!warning"}},
+		{"ignored in mode tcp", "frontend f; mode tcp; bind :81; " + option + "default_backend web", []string{"!X-Forwarded-For", "!warning"}},
 		{"except", "option forwardfor except 127.0.0.0/8", []string{"warning: option forwardfor except"}},
 		{"TLS ends in front", set + "Proto https", []string{"http_forwarded off\n", "header request set X-Forwarded-Proto https\n", "!warning"}},
 		{"true protocol", set + "For %[src]; " + set + "Proto https if { ssl_fc }; " + set + "Proto http unless { ssl_fc }", []string{"header request set X-Forwarded-For $client\nheader request set X-Forwarded-Proto http\n", "!warning"}},
