@@ -61,8 +61,9 @@ func (p *proxy) addresses(s *statement, text string) (all []listener) {
 		return nil
 	case strings.HasPrefix(host, "/"):
 		return []listener{{listen: host}}
-	}
-	if host == "" || host == "0.0.0.0" {
+	case strings.Contains(text, "6@") && (host == "" || host == "*"):
+		host = "::"
+	case host == "" || host == "0.0.0.0":
 		host = "*"
 	}
 	first, last, err := parsePorts(port)

@@ -41,6 +41,8 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"rates", "tcp-request connection reject if { src_conn_rate gt 9 }", []string{"client_rate"}},
 		{"TLS 1.3 alone", "bind :443 ssl crt a.pem; global; ssl-default-bind-options no-tlsv12", []string{"ssl_option no_tlsv1.2"}},
 		{"IPv6 alone", "bind :::81 v6only", []string{"danger: v6only"}},
+		{"IPv6 by its prefix", "bind ipv6@:81,tcp6@*:82", []string{"listen :::81\n", "listen :::82\n", "!warning"}},
+		{"IPv6 alone by its prefix", "bind ipv6@:81 v6only", []string{"danger: v6only"}},
 		{"both families", "bind :::80 v6only", []string{"listen :::80", "!warning"}},
 		{"one address beside all", "listen own; bind 10.0.0.9:80; http-request deny; server b 10.0.0.2:80", []string{"UNRESOLVED haproxy.cfg:7: bind 10.0.0.9:80"}},
 		{"IPv4 beside both families", "bind :::81; listen own; bind :81; server b 10.0.0.2:80", []string{"UNRESOLVED haproxy.cfg:8: bind *:81"}},
