@@ -3,6 +3,7 @@ package importer
 import (
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -77,7 +78,7 @@ func (h *haproxy) globalLines(to *setup) {
 }
 
 // tlsDefaults are what global says about the TLS of all listeners.
-func (h *haproxy) tlsDefaults(lines []line) []line {
+func (h *haproxy) tlsDefaults(bind *statement, lines []line) []line {
 	says := (&service{lines: lines}).hasKeyword
 	if s := h.global.get("ssl-default-bind-ciphers"); s != nil && !says("ssl_ciphers") {
 		lines = append(lines, h.ciphers(s.at, s.arg(1))...)
@@ -86,7 +87,7 @@ func (h *haproxy) tlsDefaults(lines []line) []line {
 		for i, option := range s.args(0) {
 			if _, ok := bindTreatments[option]; ok {
 				h.treat(bindTreatments, s, option)
-			} else if !says("ssl_option") {
+			} else if !says("ssl_option") && !slices.Contains(bind.args(2), option) {
 				lines = append(lines, h.tlsVersions(s.at, option, s.arg(i+1))...)
 			}
 		}

@@ -80,7 +80,7 @@ func (h *haproxy) withTLS(l listener) []line {
 	if !l.tls {
 		return slices.DeleteFunc(slices.Clone(l.lines), func(l line) bool { return strings.HasPrefix(l.words[0], "ssl_") })
 	}
-	lines := h.tlsDefaults(slices.Clone(l.lines))
+	lines := h.tlsDefaults(l.from, slices.Clone(l.lines))
 	if !slices.ContainsFunc(lines, func(l line) bool { return l.words[0] == "ssl_certificate" && isLine(l.words...) }) {
 		h.notes.add(missing, l.from.at, "bind ssl", "no usable certificate path: replace certificate.pem with yours")
 		lines = slices.DeleteFunc(lines, func(l line) bool { return l.words[0] == "ssl_certificate" })

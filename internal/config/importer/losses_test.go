@@ -40,6 +40,7 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"exception of a refusal", "http-request allow if { path /open }; http-request deny", []string{"route *=/open web-2\nroute * web-403\n", "!warning"}},
 		{"rates", "tcp-request connection reject if { src_conn_rate gt 9 }", []string{"client_rate"}},
 		{"TLS 1.3 alone", "bind :443 ssl crt a.pem; global; ssl-default-bind-options no-tlsv12", []string{"ssl_option no_tlsv1.2"}},
+		{"TLS 1.2 for one port", "bind :443 ssl crt a.pem ssl-min-ver TLSv1.2; global; ssl-default-bind-options ssl-min-ver TLSv1.3", []string{"!ssl_option", "!warning"}},
 		{"IPv6 alone", "bind :::81 v6only", []string{"danger: v6only"}},
 		{"IPv6 by its prefix", "bind ipv6@:81,tcp6@*:82", []string{"listen :::81\n", "listen :::82\n", "!warning"}},
 		{"IPv6 alone by its prefix", "bind ipv6@:81 v6only", []string{"danger: v6only"}},
