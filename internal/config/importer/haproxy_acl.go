@@ -128,7 +128,7 @@ func (p *proxy) readTest(s *statement, args []string) *test {
 	}
 	t.networks = map[netip.Prefix]bool{}
 	for _, value := range values {
-		if !t.add(method, value, ignoreCase) {
+		if fetch == "url" && !strings.HasPrefix(value, "/") || !t.add(method, value, ignoreCase) {
 			return &test{}
 		}
 	}

@@ -38,6 +38,7 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"two stages refuse", "http-request deny unless { src 10.0.0.0/8 }; tcp-request connection reject if { src 10.1.0.0/16 }", []string{"deny 10.1.0.0/16\nacl web permit 10.0.0.0/8", "!warning"}},
 		{"two stages permit", "tcp-request connection reject unless { src 10.0.0.0/8 }; http-request deny unless { src 10.1.0.0/16 }", []string{"permit 10.1.0.0/16", "!permit 10.0.0.0/8", "!warning"}},
 		{"exception of a refusal", "http-request allow if { path /open }; http-request deny", []string{"route *=/open web-2\nroute * web-403\n", "!warning"}},
+		{"absolute URL", "http-request deny if { url_beg http: https: }", []string{"UNRESOLVED haproxy.cfg:6: http-request deny"}},
 		{"rates", "tcp-request connection reject if { src_conn_rate gt 9 }", []string{"client_rate"}},
 		{"TLS 1.3 alone", "bind :443 ssl crt a.pem; global; ssl-default-bind-options no-tlsv12", []string{"ssl_option no_tlsv1.2"}},
 		{"TLS 1.2 for one port", "bind :443 ssl crt a.pem ssl-min-ver TLSv1.2; global; ssl-default-bind-options ssl-min-ver TLSv1.3", []string{"!ssl_option", "!warning"}},
