@@ -156,7 +156,7 @@ func (p *proxy) readRule(s *statement) *rule {
 	case r.stage == atRewrite, action == "set-path", action == "set-uri", strings.HasPrefix(action, "replace-path"):
 		ok = r.readStrip(action, args)
 	case strings.HasPrefix(action, "set-var("):
-		p.setVariable(strings.TrimPrefix(action, "set-"), s.text(first+1))
+		p.setVariable(r.stage, strings.TrimPrefix(action, "set-"), s.text(first+1))
 		r.note(needless, "the lines that use the variable are translated or reported separately")
 	case strings.HasPrefix(action, "track-sc"), strings.HasPrefix(action, "sc-"):
 		r.note(needless, "the lines that use the counter are reported separately")
@@ -176,8 +176,9 @@ func (p *proxy) readRule(s *statement) *rule {
 	return r
 }
 
-// setVariable lets a variable stand for a fetch, if nothing else sets it or changes what it holds.
-func (p *proxy) setVariable(variable, fetch string) {
+// setVariable lets a variable stand for a fetch, if every request reaches its rule, and nothing else
+// sets it or changes what it holds.
+func (p *proxy) setVariable(at stage, variable, fetch string) {
 	changes := 0
 	for _, s := range p.ruleLines {
 		rewrites := strings.Contains(s.arg(1), "-path") || s.arg(1) == "set-uri" || stages[s.arg(0)] == atRewrite
@@ -185,7 +186,8 @@ func (p *proxy) setVariable(variable, fetch string) {
 			changes++
 		}
 	}
-	if changes == 1 {
+	skipped := slices.ContainsFunc(p.rules, func(above *rule) bool { return above.accepts && above.stage == at })
+	if changes == 1 && !skipped {
 		p.variables[variable] = fetch
 	}
 }

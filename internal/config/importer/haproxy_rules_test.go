@@ -80,6 +80,7 @@ func TestFormsOfConditions(t *testing.T) {
 		{"regular expression", "use_backend b if { hdr_reg(host) -i ^a[.]org$ }", routed},
 		{"variable", `acl n var(txn.h) -m str -i a.org; acl crt var(txn.h) -m reg -i ^([^\.]*)\.org(:([0-9]){1,5})?$; http-request set-var(txn.h) hdr(host); use_backend b if n crt`, routed},
 		{"variable set twice", "http-request set-var(txn.h) hdr(host); http-request set-var(txn.h) path if METH_GET; use_backend b if { var(txn.h) -m str a.org }", []string{"!\nroute", "danger: use_backend"}},
+		{"variable below an allow", "http-request allow if { path /x }; http-request set-var(txn.h) hdr(host); use_backend b if { var(txn.h) -m str a.org }", []string{"!\nroute", "danger: use_backend"}},
 		{"domain", "use_backend b if { hdr_dom(host) a.org }; use_backend a if { hdr(host) ba.org a.org.uk }", []string{"route *.a.org b\nroute a.org b\nroute a.org.uk b\nroute * a\n", "warning: use_backend"}},
 		{"any case", "use_backend b if { path_beg -i /Api }", []string{"route */Api* b\n", "route */api* b\n", "warning: use_backend", "!danger"}},
 		{"part of a name", "use_backend b if { hdr_sub(host) -i shop }", []string{"route *shop* b\n", "!warning"}},
