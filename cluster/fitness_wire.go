@@ -26,11 +26,12 @@ type fitnessJSON struct {
 	Addresses     int   `json:"addresses,omitempty"`
 	Cause         Cause `json:"cause,omitempty"`
 	ServiceFaults int   `json:"service_faults,omitempty"`
+	Announces     bool  `json:"announces,omitempty"`
 }
 
 // setFitness puts f into the report, for all versions.
 func (n *nodeReport) setFitness(f Fitness) {
-	n.Fitness = &fitnessJSON{f.Capacity.All, f.Capacity.Addresses, f.Cause, f.ServiceFaults}
+	n.Fitness = &fitnessJSON{f.Capacity.All, f.Capacity.Addresses, f.Cause, f.ServiceFaults, f.StillAnnounces}
 	n.Why, n.LastResort, n.Impaired = transport.ReasonText(f.Text), f.IsImpaired(), f.IsImpaired() || f.Cause == Impaired || f.Cause == Degraded
 	if f.Cause == "" {
 		n.Eligible, n.Capacity = f.Capacity.All, f.Capacity.Addresses
@@ -40,7 +41,10 @@ func (n *nodeReport) setFitness(f Fitness) {
 // fitness returns the fitness in a report of any version.
 func (n nodeReport) fitness() Fitness {
 	if j := n.Fitness; j != nil {
-		return Fitness{Capacity: Capacity{All: j.All, Addresses: j.Addresses}, Cause: j.Cause, Text: n.Why, ServiceFaults: j.ServiceFaults}
+		return Fitness{
+			Capacity: Capacity{All: j.All, Addresses: j.Addresses}, Cause: j.Cause, Text: n.Why,
+			ServiceFaults: j.ServiceFaults, StillAnnounces: j.Announces,
+		}
 	}
 	f := Fitness{Capacity: Capacity{All: n.Eligible, Addresses: n.Capacity}, Cause: n.releasedCause(), Text: n.Why}
 	if n.LastResort {

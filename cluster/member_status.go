@@ -164,7 +164,7 @@ func (m *MemberStatus) setHolding(p peer) {
 	if m.Alive {
 		m.Missing, m.FailedServices, m.Capacity = h.Missing, h.FailedServices, max(p.Capacity, 0)
 		m.Fitness, m.Standing = p.fitness(), p.Standing
-		m.Announcing, m.Unheard, m.AliveSince = m.Fitness.Cause == Anycasts, p.Unheard, p.aliveSince
+		m.Announcing, m.Unheard, m.AliveSince = m.Fitness.Announces(), p.Unheard, p.aliveSince
 		m.Draining, m.ConnectionsLeft, m.MoveObstacle = p.Connections.Draining, p.Connections.Left, p.Connections.Obstacle
 	}
 }

@@ -14,6 +14,8 @@ type Fitness struct {
 	Text     string // why it is not eligible, for display only
 	// ServiceFaults counts its expired certificates, and the settings that it could not apply.
 	ServiceFaults int
+	// StillAnnounces means that the Cause would be Anycasts, but for the disk.
+	StillAnnounces bool
 }
 
 // Cause is why a node is not eligible, as far as a rule depends on that. It is empty if the capacity
@@ -60,7 +62,7 @@ type Impairment struct {
 func (f Fitness) With(i Impairment, disk error) Fitness {
 	switch {
 	case disk != nil:
-		f.Cause, f.Text = DiskFailed, disk.Error()
+		f.Cause, f.Text, f.StillAnnounces = DiskFailed, disk.Error(), f.Announces()
 	case i.Cause != "" && !f.Capacity.IsZero():
 		f.Cause, f.Text = i.Cause, i.Text
 	}
@@ -69,6 +71,15 @@ func (f Fitness) With(i Impairment, disk error) Fitness {
 
 // IsEligible reports whether the node could hold all addresses, and has no fault.
 func (f Fitness) IsEligible() bool { return f.Capacity.All && f.Cause == "" }
+
+// Announces reports whether the node attracts traffic for its anycast addresses.
+func (f Fitness) Announces() bool { return f.Cause == Anycasts || f.StillAnnounces }
+
+// DefersToAnnouncer reports whether the node has withdrawn its anycast addresses only because another
+// serves more of its services.
+func (f Fitness) DefersToAnnouncer() bool {
+	return f.Capacity.IsZero() && (f.Cause == Degraded || f.Cause == ServiceFailed)
+}
 
 // IsImpaired reports whether the node could be elected and hold addresses, but has a fault.
 func (f Fitness) IsImpaired() bool { return f.Cause != "" && f.canSucceed() }

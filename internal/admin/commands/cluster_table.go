@@ -179,7 +179,7 @@ func (s *clusterStatus) stateOf(m *cluster.MemberStatus) string {
 
 func eligibleText(m *cluster.MemberStatus) string {
 	switch {
-	case m.Eligible, m.Announcing && !m.Drained:
+	case m.Eligible, m.Fitness.Cause == cluster.Anycasts && !m.Drained:
 		return "yes"
 	case m.Capacity > 0 && !m.Drained:
 		return "partly: " + m.Why

@@ -117,6 +117,8 @@ func (s *clusterStatus) memberProblems(m *cluster.MemberStatus, virtual bool) (a
 		add(facts.NodeIneligible, "is not eligible to hold the address: "+m.Why, "a failover to this node would not serve all clients", "")
 	case m.Announcing && m.Fitness.ServiceFaults > 0:
 		add(facts.NodeIneligible, "announces although a service or certificate has failed", "no other node serves more", "on "+name+": penctl doctor")
+	case m.Announcing && m.Fitness.Cause == cluster.DiskFailed:
+		add(facts.NodeIneligible, "announces although its disk has failed: "+m.Why, "it may miss changes of the settings", "repair the disk of data_dir on "+name)
 	case m.DiskStuck: // it need not hold, but its vote counts
 		add(facts.NodeIneligible, "cannot vote: its disk has failed", lessRedundancy, "repair the disk of data_dir on "+name)
 	}
