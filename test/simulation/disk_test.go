@@ -37,6 +37,8 @@ func (s *site) newDisk() (d disk) {
 
 func (d *disk) stores() bool { return d.brokeAt.IsZero() }
 
+func (d *disk) refusesWrites() bool { return d.fault == readOnly || d.fault == full }
+
 // Do implements durable.Device. A killed process ends on a directory of its own, which works.
 func (p *process) Do(op, path string, do func() error) error {
 	s, d := p.site, &p.machine.disk

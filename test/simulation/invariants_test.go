@@ -294,7 +294,8 @@ func (s *site) endDrains() {
 // successor does not hear.
 func (s *site) waitingDrain() string {
 	for _, m := range s.all((*machine).answers) {
-		if m.drained == yes && m.hasSuccessor() {
+		// An anycast node withdraws by itself, when it has stored the drain.
+		if m.drained == yes && m.hasSuccessor() && (!s.is("anycast") || m.disk.stores()) {
 			if !s.isConnected() {
 				s.endDrains()
 			}
@@ -349,7 +350,7 @@ func (s *site) unreported() string {
 	})
 	noRoutes := s.any(func(m *machine) bool { return m.answers() && m.noRoute })
 	unheld := len(s.entries(virtual[1])) == 0 && s.any(func(m *machine) bool { return m.couldServe(virtual[1]) })
-	allVote := s.isConnected() && !s.any(func(m *machine) bool { return !m.canVote() })
+	allVote := (s.isConnected() || s.isPairAgain()) && !s.any(func(m *machine) bool { return !m.canVote() })
 	if allVote && !unheld && (s.isServed(virtual[0]) && (hasSpare || excused) || noRoutes) {
 		return ""
 	}

@@ -49,6 +49,7 @@ type process struct {
 	terminate       func()
 	started         time.Time
 	up, startFailed bool // neither: it is starting
+	logWasStuck     bool // at its start
 	first, loaded   file // at its start, and since its last reload
 
 	lastPass                     time.Time // of its tracked check
@@ -111,7 +112,10 @@ func (m *machine) writeFile() {
 
 func newProcess(k *stack) *process {
 	f := k.machine.file
-	return &process{kernel: &kernel{stack: k, forwards: map[inet.Flow]forward{}}, started: time.Now(), first: f, loaded: f}
+	return &process{
+		kernel:  &kernel{stack: k, forwards: map[inet.Flow]forward{}},
+		started: time.Now(), first: f, loaded: f, logWasStuck: !k.machine.disk.stores(),
+	}
 }
 
 // exitTime is how long a process takes to exit, or to become the new program.
@@ -147,10 +151,11 @@ func (m *machine) start() {
 		if s.sleep(exitTime); p.dead {
 			return
 		}
-		if !p.up && (errors.Is(err, syscall.EROFS) || m.isClone()) {
+		// A full disk is no obstacle, unless the log was already waiting for room.
+		if !p.up && (errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.ENOSPC) && p.logWasStuck || m.isClone()) {
 			s.trace("  %s does not start: %v", m, err)
 			p.die()
-			if p.startFailed = true; m.disk.fault != readOnly && !m.isClone() {
+			if p.startFailed = true; !m.disk.refusesWrites() && !m.isClone() {
 				m.start()
 			}
 			s.rewire()
