@@ -38,6 +38,9 @@ func (p *Proxy) Prepare(view *state.View) error {
 	return nil
 }
 
+// startsImpaired reports whether Options.StartImpaired applies now. The caller holds mu.
+func (p *Proxy) startsImpaired() bool { return p.opts.StartImpaired && p.base == nil }
+
 // Configure applies view. It uses the listeners that Prepare opened, opens any others, and only
 // then closes those that are no longer needed. A service whose new listeners cannot all be opened
 // keeps its old ones, which the error reports; everything else is still applied. Established

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 
 	"pen/state"
 )
@@ -130,11 +131,12 @@ func (p *Proxy) prepareListeners(view *state.View) error {
 			if open[at] != nil {
 				continue
 			}
-			ln, err := p.listen(at, sv)
-			if err != nil {
+			switch ln, err := p.listen(at, sv); {
+			case err == nil:
+				fresh[at] = ln
+			case !errors.Is(err, syscall.EADDRNOTAVAIL) || !p.startsImpaired():
 				return p.closeAll(fresh, err)
 			}
-			fresh[at] = ln
 		}
 	}
 	for at, ln := range p.prepared {

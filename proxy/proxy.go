@@ -66,9 +66,9 @@ type Options struct {
 	Standby bool
 	// CheckOnStandby makes a standby check the servers periodically, see TryServer.
 	CheckOnStandby bool
-	// StartWithoutCertificates lets Prepare pass over unusable certificates before Run. Configure
-	// still reports them.
-	StartWithoutCertificates bool
+	// StartImpaired lets Prepare pass over unusable certificates and missing listen addresses before
+	// Run. Configure still reports them.
+	StartImpaired bool
 
 	// Clock is the logical time of the replicated state; nil: the wall clock.
 	Clock *state.Clock

@@ -78,7 +78,7 @@ func (p *Proxy) prepareTLS(view *state.View) (map[certsKey]*certs.Store, error) 
 		switch {
 		case err == nil:
 			fresh[id] = t
-		case p.base != nil || !p.opts.StartWithoutCertificates:
+		case !p.startsImpaired():
 			return nil, withServiceName(sv, err)
 		}
 	}

@@ -32,7 +32,7 @@ func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
 	local := d.local.Load()
 	o := proxy.Options{
 		Log: d.log, Propose: d.proposeLearned, Clock: d.clock, Files: d.files.forTraffic(len(plan.View.Services)), Memory: cmp.Or(memoryLimit(), assumedMemory),
-		Virtual: virtualAddrs(local), Standby: local.HasHolder(), CheckOnStandby: true, StartWithoutCertificates: local.Clustered(),
+		Virtual: virtualAddrs(local), Standby: local.HasHolder(), CheckOnStandby: true, StartImpaired: local.Clustered(),
 		OnServerTransition: d.onServerTransition, CPUs: cgroup.CPUQuota().CPUs(runtime.NumCPU()),
 	}
 	if d.host.Traffic != nil {
