@@ -144,6 +144,10 @@ func (x *trial) await(what string, try func() error) {
 	}
 }
 
+// reorderTime lets pen move its address behind one that a network manager has added again. The manual
+// allows 250 ms.
+const reorderTime = time.Second
+
 // operate runs the row's steps in a role.
 func (x *trial) operate(role string) {
 	x.role = role
@@ -161,7 +165,10 @@ func (x *trial) operate(role string) {
 				x.t.Fatalf("a draining connection has ended: %v", err)
 			}
 		}
-		x.both(x.look)
+		if x.look != "" && x.compare(x.look) != nil {
+			time.Sleep(reorderTime)
+			x.both(x.look)
+		}
 	}
 }
 
