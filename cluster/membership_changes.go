@@ -36,6 +36,7 @@ type memberChanger struct {
 	// Owned by update.
 	thirdVoterWaits  time.Time // since when a promotion is blocked; zero: none is
 	thirdVoterWarned bool
+	failure          string // of the last attempt. Its cause can last for hours, and is logged once
 }
 
 // update makes the next change to raft's configuration, if one is needed. A listed node
@@ -54,6 +55,7 @@ func (mc *memberChanger) update(ctx context.Context, c *raftCore) {
 	var err error
 	switch act {
 	case changeNone:
+		mc.failure = ""
 		return
 	case changeRemove:
 		err = mc.removal.removeServer(ctx, c, s.ID, time.Second)
@@ -63,9 +65,13 @@ func (mc *memberChanger) update(ctx context.Context, c *raftCore) {
 		err = c.await(ctx, c.raft.AddVoter(s.ID, s.Address, 0, time.Second))
 	}
 	if err != nil {
-		mc.log.Warn("raft membership change failed", "member", mc.label(string(s.ID)), "id", s.ID, "addr", s.Address, "err", err)
+		if failure := string(s.ID) + err.Error(); failure != mc.failure {
+			mc.failure = failure
+			mc.log.Warn("raft membership change failed", "member", mc.label(string(s.ID)), "id", s.ID, "addr", s.Address, "err", err)
+		}
 		return
 	}
+	mc.failure = ""
 	mc.log.Info("members changed", "member", mc.label(string(s.ID)), "id", s.ID, "addr", s.Address, "change", what)
 	mc.core.changed.Send()
 }
