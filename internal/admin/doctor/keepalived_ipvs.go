@@ -40,9 +40,9 @@ func keepalivedRuns(m *machine) ([]facts.Problem, error) {
 
 // sharesNetwork reports whether the process with this directory in /proc still runs, and in pen's
 // network namespace. Its link ns/net may be read only by whoever may trace it. But each namespace
-// also has its own files under net, which everybody can see.
+// also has its own files under net, which everybody can see. Namespaces belong to threads.
 func (m *machine) sharesNetwork(dir string) bool {
-	own, ownErr := os.Stat(m.proc + "/self/net/dev")
+	own, ownErr := os.Stat(m.proc + "/thread-self/net/dev")
 	its, err := os.Stat(dir + "/net/dev")
 	return ownErr == nil && err == nil && os.SameFile(own, its)
 }
