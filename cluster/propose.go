@@ -250,7 +250,7 @@ func raftErrorText(err error) string {
 		return "the address is on its way to another node"
 	case errors.Is(err, raft.ErrEnqueueTimeout):
 		return "the leader has more changes than it can take"
-	case errors.Is(err, raft.ErrRaftShutdown):
+	case errors.Is(err, os.ErrClosed):
 		return "the leader is stopping"
 	}
 	return err.Error()

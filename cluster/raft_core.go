@@ -2,10 +2,12 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
 	"os"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -205,15 +207,29 @@ func (c *raftCore) stopSending() {
 // await waits for a raft future, the end of ctx, or shutdown. Raft never completes futures that are
 // still queued when it shuts down, so a plain wait could block for ever.
 func (c *raftCore) await(ctx context.Context, f interface{ Error() error }) error {
+	c.endAtShutdown(f)
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
 	select {
 	case err := <-done:
+		if errors.Is(err, raft.ErrRaftShutdown) { // the entry may be in the log all the same
+			return os.ErrClosed
+		}
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-c.stopped:
 		return os.ErrClosed
+	}
+}
+
+// endAtShutdown keeps the goroutine that waits for a future from outliving raft. Raft's futures have
+// an exported field for that, in types that are not exported, but raft sets it only for its own waits.
+func (c *raftCore) endAtShutdown(future any) {
+	if v := reflect.Indirect(reflect.ValueOf(future)); v.Kind() == reflect.Struct {
+		if field := v.FieldByName("ShutdownCh"); field.CanSet() {
+			field.Set(reflect.ValueOf(c.stopped))
+		}
 	}
 }
 

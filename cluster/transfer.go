@@ -172,7 +172,7 @@ func explainTransferError(err error, connected bool) error {
 		return errors.New("it does not answer: its process or its network is gone")
 	case errors.Is(err, context.DeadlineExceeded):
 		return userError{"it took too long, and was given up", err}
-	case errors.Is(err, os.ErrClosed), errors.Is(err, raft.ErrRaftShutdown):
+	case errors.Is(err, os.ErrClosed):
 		return errStopping
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return userError{"the address is on its way to another node", err}
