@@ -43,16 +43,17 @@ func (v *VIP) fenceStep() time.Duration {
 	v.covers = v.possibleAddresses()
 	// The guard goes first, so that it knows about everything the kernel is told.
 	v.orderGuard(w, left)
-	silent := w.Hold && !w.Answer && !v.cfg.NoARP
+	silent := v.needsGag(w, left)
 	if !silent {
 		v.gag.remove()
 	}
 	if v.ensureFence(left, w.Answer) {
+		if silent {
+			// First, because setFence reports that the answers have ended.
+			v.gag.put(v.table, v.covers, v.fence.rewritten())
+		}
 		v.fence.lease = v.fenceTimeout()
 		v.setFence(w, left)
-	}
-	if silent && v.fence != nil {
-		v.gag.put(v.table, v.covers, v.fence.rewritten())
 	}
 	v.update(func(f *loopState, s *State) { s.Term, f.covered = w.Term, v.covers })
 	v.continueChange()
@@ -64,6 +65,20 @@ func (v *VIP) fenceStep() time.Duration {
 		return ticks.Until(idleInterval)
 	}
 	return min(v.fenceTimeout()/2, left) // SetDesired wakes the loop earlier while the lease is being renewed
+}
+
+// needsGag reports whether this node may have an address for which it must not answer: during a
+// drain, and from the end of a lease until addressLoop has removed the addresses.
+func (v *VIP) needsGag(w Desired, left time.Duration) bool {
+	if v.cfg.NoARP {
+		return false
+	}
+	if left > 0 {
+		return !w.Answer
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return !v.loopState.noAddress
 }
 
 // SetFenceTimeout changes Config.FenceTimeout, effective from the next renewal.

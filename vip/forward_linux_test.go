@@ -159,6 +159,34 @@ func TestDrainingNodeStaysSilentAfterAFlush(t *testing.T) {
 	}
 }
 
+func TestAnAddressThatIsSlowToLeaveStaysSilentAfterAFlush(t *testing.T) {
+	for _, role := range []string{"holder", "draining"} {
+		t.Run(role, func(t *testing.T) {
+			l, a, b := twoNodes(t)
+			if role == "draining" {
+				a.drain(2)
+			}
+			a.ask(line{Do: "stall"})
+			a.do(line{Do: "want", Want: Desired{Term: 3}})
+			a.until("released", func(s State) bool { return s.Term == 3 && !s.Answering })
+			b.holdLong(3, held)
+			a.signal(syscall.SIGSTOP)
+			a.run("nft", "flush ruleset")
+			heard := l.listen(drainAddrs...)
+			for _, addr := range drainAddrs {
+				heard.answersAfter(t, b, addr, time.Now().Add(10*time.Millisecond))
+				if claims := heard.claims(a, addr, false); len(claims) > 0 || !a.has(addr) {
+					t.Errorf("the former holder has %v: %v, and answered %d times", addr, a.has(addr), len(claims))
+				}
+			}
+			a.signal(syscall.SIGCONT)
+			a.do(line{Do: "resume"})
+			a.until("clean", clean)
+			eventually(t, "no gag", func() bool { return !strings.Contains(a.run("nft", "list tables"), drainingSuffix) })
+		})
+	}
+}
+
 func TestSecondMoveAndMoveBack(t *testing.T) {
 	l, a, b := twoNodes(t)
 	c := l.host(13)

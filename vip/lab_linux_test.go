@@ -54,7 +54,7 @@ func TestMain(m *testing.M) {
 
 // A line is an order to a node.
 type line struct {
-	Do       string // config, check, addresses, want, conn, listen, drain, kernel path, untrack, announce, reserve, free, quit
+	Do       string // config, check, addresses, want, conn, listen, drain, kernel path, untrack, announce, reserve, free, stall, resume, quit
 	Vips     []string
 	Name     string
 	Lease    time.Duration
@@ -163,6 +163,11 @@ func node() int {
 			say(word{Text: "free"})
 		case "hush":
 			say(word{Text: "hush", Err: errorText(hush(v.guard, l.Stand))})
+		case "stall":
+			stallAddressLoop(v)
+			say(word{Text: "stall"})
+		case "resume":
+			v.claimsMu.Unlock()
 		case "drain":
 			answer, err := l.Drain.carryOut(ctx, v)
 			say(word{Drain: answer, Err: errorText(err)})
@@ -212,6 +217,20 @@ func hush(g *guardSupervisor, atMost time.Duration) error {
 		return fmt.Errorf("the guard has taken nothing away in %v", atMost)
 	}
 	return nil
+}
+
+// stallAddressLoop blocks that loop until claimsMu is unlocked, as the kernel's routing lock would.
+func stallAddressLoop(v *VIP) {
+	v.claimsMu.Lock()
+	v.mu.Lock()
+	v.nextSet = v.set.Load()
+	v.mu.Unlock()
+	v.wakeAddresses.Send()
+	for pending := true; pending; time.Sleep(time.Millisecond) {
+		v.mu.Lock()
+		pending = v.nextSet != nil
+		v.mu.Unlock()
+	}
 }
 
 func sayStates(v *VIP, say func(word)) {

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A gag keeps a draining node from answering for its addresses even if another program deletes the
+// A gag keeps a former holder from answering for its addresses even if another program deletes the
 // fence. It is a pair of owned tables with the neighbourRules. The zero value has no tables.
 type gag struct {
 	socket *nftSocket // stays open, see forwarder.connect
