@@ -101,7 +101,9 @@ func (v *VIP) setFence(w Desired, left time.Duration) {
 	}
 	if _, still := v.currentDesired(); left > 0 && still == 0 && err == nil {
 		// The lease ended during the call, while this process was busy or frozen.
-		err = v.fence.close()
+		if err = v.fence.close(); errors.Is(err, errLapsed) {
+			err = v.repairFence(0, false)
+		}
 	}
 	if err != nil {
 		v.dropFence(err)
@@ -121,12 +123,19 @@ func (v *VIP) copyFence(f *loopState, s *State) {
 // reopen opens a fence that has expired, rebuilding its tables if another program changed them.
 func (v *VIP) reopen() error {
 	w, left := v.currentDesired()
-	if ok, err := v.fence.inspect(); err != nil || !ok {
-		v.recordRepair()
-		return v.rebuildFence(left, w.Answer)
+	if ok, err := v.fence.inspect(); err == nil && ok {
+		v.update(func(_ *loopState, s *State) { s.Lapsed++ })
+		if err := v.fence.open(left, w.Answer); !errors.Is(err, errLapsed) {
+			return err
+		}
+		w, left = v.currentDesired()
 	}
-	v.update(func(_ *loopState, s *State) { s.Lapsed++ })
-	return v.fence.open(left, w.Answer)
+	return v.repairFence(left, w.Answer)
+}
+
+func (v *VIP) repairFence(left time.Duration, answer bool) error {
+	v.recordRepair()
+	return v.rebuildFence(left, answer)
 }
 
 // rebuildFence also removes what else of ours a reloaded firewall may have brought.

@@ -29,6 +29,9 @@ func (f *fence) intact() (bool, error) {
 }
 
 func (f *fence) inspect() (bool, error) {
+	if f.damaged {
+		return false, nil
+	}
 	gen, err := f.readGeneration()
 	if err != nil {
 		return false, err

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errLapsed means that a renewal came too late: the fence had already closed.
+// errLapsed means that a renewal came too late, or that another program has deleted the tables.
 var errLapsed = errors.New("the kernel lease had run out")
 
 // netlinkTimeout bounds the wait for the kernel's answer to one batch.
@@ -48,6 +48,7 @@ type fence struct {
 
 	ruleCount  int      // number of rules in the last build
 	rules      []ruleID // as we made them
+	damaged    bool     // the last build was changed before its rules could be read
 	checkedAt  time.Time
 	generation uint32 // nftables' change counter when the rules were last verified
 	ownChanges uint32 // our changes since
@@ -160,14 +161,10 @@ func (f *fence) build(left time.Duration, answer bool) error {
 	if err != nil {
 		return err
 	}
-	rules, err := f.list()
-	if err != nil {
-		return err
-	}
-	if len(rules) != f.ruleCount {
-		return fmt.Errorf("make nftables table %s: another program is changing it", f.inet.Name)
-	}
-	f.rules, f.generation, f.ownChanges, f.checkedAt = rules, gen, 0, time.Now()
+	// Another program may have changed the tables already. That calls for a repair like any other.
+	f.rules, err = f.list()
+	f.damaged = err != nil || len(f.rules) != f.ruleCount
+	f.generation, f.ownChanges, f.checkedAt = gen, 0, time.Now()
 	return nil
 }
 
@@ -257,7 +254,7 @@ func (f *fence) open(left time.Duration, answer bool) error {
 			f.setElements(c, passing, wantPass, pass, f.pass4, f.pass6)
 		})
 	}
-	if errors.Is(err, unix.ENOENT) && (passing == opened || answering == opened) {
+	if errors.Is(err, unix.ENOENT) {
 		return errLapsed
 	}
 	if err != nil {

@@ -1,9 +1,11 @@
 package vip
 
 import (
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -90,4 +92,39 @@ func TestFenceInAUserNamespace(t *testing.T) {
 	if strings.Contains(rules, "saddr ip set") == strings.Contains(why, "not permitted") || !strings.Contains(rules, "before_nat") {
 		t.Errorf("the obstacle to a drain is %q, with these rules:\n%s", why, rules)
 	}
+}
+
+// Some reloads meet the repair of the last one, or a change of role. Without its fence a draining node
+// would have to give up the addresses.
+func TestReloadsInQuickSuccessionKeepTheFence(t *testing.T) {
+	h := newLab(t).host(11)
+	h.startSteady(drainVIPs...)
+	firewall, done := h.nft(), make(chan struct{})
+	var reloads sync.WaitGroup
+	reloads.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(rand.N(2 * time.Millisecond)):
+			}
+			firewall.FlushRuleset()
+			if err := firewall.Flush(); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	stop := sync.OnceFunc(func() { close(done); reloads.Wait() })
+	defer stop()
+	for term := uint64(1); term < 30; term += 3 {
+		h.holdLong(term, func(s State) bool { return s.Term == term && s.Held })
+		h.drain(term + 1)
+		h.do(line{Do: "want", Want: Desired{Term: term + 2}})
+		h.until("clean", clean)
+	}
+	stop()
+	if h.log.has("fence lost") || h.log.has("fence unavailable") {
+		t.Error("the node went on without a fence")
+	}
+	eventually(t, "repaired", func() bool { return strings.Contains(h.run("nft", "list ruleset"), "@pass4") })
 }
