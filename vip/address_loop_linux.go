@@ -53,6 +53,9 @@ func (v *VIP) addressStep(event bool) time.Duration {
 	now := time.Now()
 	hold, answer := v.holdAllowed()
 	v.checkRequested = v.checkRequested || event
+	if hold && v.fenceIsOverdue() {
+		return period // fenceLoop wakes this loop earlier
+	}
 	// Where other programs change thousands of addresses, checks are slow and events frequent. The
 	// pause limits checks to a small share of this loop's time.
 	rest := v.checkDuration*checkPauseFactor - now.Sub(v.seenAt)
@@ -93,6 +96,15 @@ func (v *VIP) holdAllowed() (hold, answer bool) {
 		return w.Answer || v.cfg.Route.Table != 0, w.Answer
 	}
 	return f.passing, f.answering && w.Answer
+}
+
+// fenceIsOverdue reports whether the fence has expired since it was last seen open, as after a freeze.
+// The guard may have removed the addresses. They must not return before it has reopened, since their
+// routes would attract clients whose packets it drops.
+func (v *VIP) fenceIsOverdue() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.loopState.fenced && bootTime() >= v.loopState.deadline
 }
 
 func checkInterval(hold bool) time.Duration {

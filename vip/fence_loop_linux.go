@@ -41,6 +41,7 @@ func (v *VIP) fenceStep() time.Duration {
 	w, left := v.currentDesired()
 	v.fenceKernelPath(now, left)
 	v.covers = v.possibleAddresses()
+	lastDeadline := v.deadline
 	// The guard goes first, so that it knows about everything the kernel is told.
 	v.orderGuard(w, left)
 	silent := v.needsGag(w, left)
@@ -57,7 +58,8 @@ func (v *VIP) fenceStep() time.Duration {
 	}
 	v.update(func(f *loopState, s *State) { s.Term, f.covered = w.Term, v.covers })
 	v.continueChange()
-	if open, answer := left > 0, left > 0 && w.Answer; open != v.open || answer != v.answered {
+	wasOverdue := left > 0 && bootTime() >= lastDeadline // see fenceIsOverdue
+	if open, answer := left > 0, left > 0 && w.Answer; open != v.open || answer != v.answered || wasOverdue {
 		v.open, v.answered = open, answer
 		v.wakeAddresses.Send()
 	}
@@ -114,7 +116,7 @@ func (v *VIP) setFence(w Desired, left time.Duration) {
 
 // copyFence publishes the fence's state in loopState.
 func (v *VIP) copyFence(f *loopState, s *State) {
-	s.FenceErr, f.cannotAsk = "", v.fence.without.requests
+	s.FenceErr, f.cannotAsk, f.deadline = "", v.fence.without.requests, v.deadline
 	f.fenced, f.unfenced = true, false
 	f.maybePassing, f.passing = v.fence.passing != closed, v.fence.passing == opened
 	f.maybeAnswering, f.answering = v.fence.answering != closed, v.fence.answering == opened

@@ -166,7 +166,7 @@ func TestAnAddressThatIsSlowToLeaveStaysSilentAfterAFlush(t *testing.T) {
 			if role == "draining" {
 				a.drain(2)
 			}
-			a.ask(line{Do: "stall"})
+			a.ask(line{Do: "stall addresses"})
 			a.do(line{Do: "want", Want: Desired{Term: 3}})
 			a.until("released", func(s State) bool { return s.Term == 3 && !s.Answering })
 			b.holdLong(3, held)

@@ -55,6 +55,22 @@ func TestClaimsOfASleepAreNoConflict(t *testing.T) {
 	})
 }
 
+// With `announce route`, the address would attract clients whose packets the fence drops.
+func TestAnAddressReturnsOnlyAfterTheFenceHasReopened(t *testing.T) {
+	a := newLab(t).host(11)
+	a.start("10.9.0.100/24")
+	a.hold(1, 200*time.Millisecond)
+	a.until("held", held)
+	a.ask(line{Do: "stall fence"})
+	eventually(t, "the guard acts", func() bool { return a.log.has("guard removed") })
+	time.Sleep(2 * period)
+	if a.has(vip4) {
+		t.Error("the address is back behind a closed fence")
+	}
+	a.do(line{Do: "resume"})
+	eventually(t, "the address is back", func() bool { return a.has(vip4) })
+}
+
 func TestDeletedAgainAndAgain(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)

@@ -54,7 +54,7 @@ func TestMain(m *testing.M) {
 
 // A line is an order to a node.
 type line struct {
-	Do       string // config, check, addresses, want, conn, listen, drain, kernel path, untrack, announce, reserve, free, stall, resume, quit
+	Do       string // config, check, addresses, want, conn, listen, drain, kernel path, untrack, announce, reserve, free, stall addresses, stall fence, resume, quit
 	Vips     []string
 	Name     string
 	Lease    time.Duration
@@ -106,6 +106,7 @@ func node() int {
 	ended := make(chan error, 1)
 	wants := make(chan line)
 	var reserved []*os.File
+	var resume func()
 	in := json.NewDecoder(os.Stdin)
 	for {
 		var l line
@@ -163,11 +164,14 @@ func node() int {
 			say(word{Text: "free"})
 		case "hush":
 			say(word{Text: "hush", Err: errorText(hush(v.guard, l.Stand))})
-		case "stall":
-			stallAddressLoop(v)
-			say(word{Text: "stall"})
+		case "stall addresses":
+			resume = stallAddressLoop(v)
+			say(word{Text: l.Do})
+		case "stall fence":
+			resume = stallFenceLoop(v)
+			say(word{Text: l.Do})
 		case "resume":
-			v.claimsMu.Unlock()
+			resume()
 		case "drain":
 			answer, err := l.Drain.carryOut(ctx, v)
 			say(word{Drain: answer, Err: errorText(err)})
@@ -219,8 +223,8 @@ func hush(g *guardSupervisor, atMost time.Duration) error {
 	return nil
 }
 
-// stallAddressLoop blocks that loop until claimsMu is unlocked, as the kernel's routing lock would.
-func stallAddressLoop(v *VIP) {
+// stallAddressLoop blocks that loop, as the kernel's routing lock would.
+func stallAddressLoop(v *VIP) (resume func()) {
 	v.claimsMu.Lock()
 	v.mu.Lock()
 	v.nextSet = v.set.Load()
@@ -231,6 +235,14 @@ func stallAddressLoop(v *VIP) {
 		pending = v.nextSet != nil
 		v.mu.Unlock()
 	}
+	return v.claimsMu.Unlock
+}
+
+// stallFenceLoop blocks that loop on a holder, as a long transaction of nftables would.
+func stallFenceLoop(v *VIP) (resume func()) {
+	resumed := make(chan struct{})
+	v.GuardConns(nil, func(uint64) []byte { <-resumed; return nil })
+	return func() { close(resumed) }
 }
 
 func sayStates(v *VIP, say func(word)) {

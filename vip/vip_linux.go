@@ -118,6 +118,7 @@ type loopState struct {
 	announcing     bool // announcements may be in flight
 	unfenced       bool // an address may be present without a fence
 
+	deadline  int64        // the guard's, when the fence was last renewed
 	cannotAsk error        // why the fence has no requestRules
 	covered   []netip.Addr // known to the guard and the fence; replaced, never changed
 }

@@ -298,6 +298,7 @@ func TestAnycastNeverSplitsAClient(t *testing.T) {
 			s.Pen(second).Signal(syscall.SIGSTOP)
 			servedBy(first, third)
 			s.Pen(second).Signal(syscall.SIGCONT)
+			time.Sleep(500 * time.Millisecond) // a SYN can be lost while the node restores its addresses
 			servedBy(s.Nodes...)
 			s.Pen(third).Signal(syscall.SIGKILL)
 			servedBy(first, second)
