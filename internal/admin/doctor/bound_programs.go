@@ -119,7 +119,8 @@ func (m *machine) isOwnPort(port uint16) bool {
 		slices.ContainsFunc(m.view.Services, func(s *state.Service) bool { return s.Listen.Addr.Port() == port })
 }
 
-// serverSockets returns the local addresses of the listening "tcp" or unconnected "udp" sockets.
+// serverSockets returns the local addresses of the listening "tcp" sockets, or of the unconnected
+// "udp" or "raw" ones.
 func (m *machine) serverSockets(protocol string) ([]netip.AddrPort, error) {
 	four, err := m.readSockets(protocol)
 	six, err6 := m.readSockets(protocol + "6")

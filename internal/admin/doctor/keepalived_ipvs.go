@@ -29,13 +29,23 @@ func keepalivedRuns(m *machine) ([]facts.Problem, error) {
 		if err != nil || strings.TrimSpace(string(comm)) != "keepalived" || !m.sharesNetwork(dir) {
 			continue
 		}
-		return []facts.Problem{{
-			Text: "keepalived runs on this machine, too (process " + filepath.Base(dir) + ")",
-			Why:  "it may take the addresses that pen holds, or send clients elsewhere",
-			Fix:  "systemctl disable --now keepalived",
-		}}, nil
+		return keepalivedProblem("keepalived runs on this machine, too (process " + filepath.Base(dir) + ")"), nil
 	}
-	return nil, nil
+	// The unit's ProtectProc hides the processes of other users, but not their sockets.
+	const vrrp = 112 // the protocol stands in the place of a raw socket's port
+	sockets, _ := m.serverSockets("raw") // some sandboxes lack this table
+	if !slices.ContainsFunc(sockets, func(s netip.AddrPort) bool { return s.Port() == vrrp }) {
+		return nil, nil
+	}
+	return keepalivedProblem("keepalived or another VRRP daemon runs on this machine, too"), nil
+}
+
+func keepalivedProblem(text string) []facts.Problem {
+	return []facts.Problem{{
+		Text: text,
+		Why:  "it may take the addresses that pen holds, or send clients elsewhere",
+		Fix:  "systemctl disable --now keepalived",
+	}}
 }
 
 // sharesNetwork reports whether the process with this directory in /proc still runs, and in pen's

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"pen/internal/config"
 	"pen/test/tier"
 )
 
@@ -49,5 +51,28 @@ func TestContainerSharesNoNetwork(t *testing.T) {
 	tier.NeedRoot(t)
 	if _, dir := startShell(t, unix.CLONE_NEWNET); newMachine(nil, nil).sharesNetwork(dir) {
 		t.Error("a process in another namespace counts")
+	}
+}
+
+func TestHiddenKeepalivedIsFoundByItsSocket(t *testing.T) {
+	tier.NeedRoot(t)
+	runtime.LockOSThread() // for good: the thread ends with the test
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		t.Fatal(err)
+	}
+	m := &machine{local: &config.Local{}, proc: t.TempDir()}
+	m.local.VIPs = make([]config.VIP, 1)
+	if err := os.Symlink("/proc/thread-self/net", m.proc+"/net"); err != nil {
+		t.Fatal(err)
+	}
+	for want, protocol := range []int{unix.IPPROTO_ICMP, 112} {
+		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, protocol)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer unix.Close(fd)
+		if got, err := keepalivedRuns(m); len(got) != want || err != nil {
+			t.Errorf("beside a socket of protocol %d: %v, %v", protocol, got, err)
+		}
 	}
 }
