@@ -190,6 +190,13 @@ func (t *test) addName(p pattern, method string) {
 	t.patterns = append(t.patterns, p)
 }
 
+// matchesAll reports whether the test holds for every request that has its sample.
+func (t *test) matchesAll() bool {
+	return slices.ContainsFunc(t.patterns, func(p pattern) bool {
+		return p.more == nil && (p.text == "" && (!p.start || !p.end) || t.sample == ofPath && p.text == "/" && !p.end)
+	})
+}
+
 // subject returns the text in which the patterns are looked for, and whether requests have one.
 func (t *test) subject(q *request) (text string, present truth) {
 	switch t.sample {

@@ -304,6 +304,8 @@ func (f *frontend) reportInexact(l *listener) {
 			switch {
 			case t.sample == ofHost && (f.setsHost() || r.section.setsHost()):
 				r.report(blockingIf(f.refusesSome, danger), "routes match the name that the client has sent, not the one that a header rule sets")
+			case t.matchesAll() && (r.refuses && r.when.uses(t, true) || r.accepts && f.refusesSome && r.when.uses(t, false)):
+				r.report(blocking, "routes cannot single out requests without a path or a name, such as `OPTIONS *`, so these are served now")
 			case f.needsOtherPort(t):
 				r.report(blockingIf(f.refusesSome, danger), "routes ignore the port in the Host header, so this applies to the name with any port")
 			case t.sample.isName() && len(f.wildNames) > 1 && slices.ContainsFunc(t.patterns, func(p pattern) bool { return !p.start && !p.end && !p.routeless }):
