@@ -114,6 +114,7 @@ func (w *world) tryRevisions() {
 	w.revises("edit -", oneFile(2, "site.conf", edited+"debug 1\n"), "error: site.conf:6", "each node's own file")
 	w.revises("edit -", oneFile(2, "site.conf", edited), "+ timeout 9\n", "revision 3\n")
 	w.works("cluster backup $DIR/backup")
+	w.revises("service web rollback", noUpload, "error: a revision has all services")
 	w.revises("rollback", noUpload, "- timeout 9\n", "revision 4\n")
 	for _, command := range []string{"apply -", "edit -", "replace -", "rollback", "revisions drop", "cluster restore $DIR/backup"} {
 		w.refuses(command, refusal{reason: "only by root", wayOut: "Unix socket"})

@@ -40,6 +40,9 @@ func (h *Handler) rollback(ctx context.Context, r request) error {
 	if r.input == nil {
 		return replyError(r.w, errNeedsSocket)
 	}
+	if r.namesService() {
+		return replyError(r.w, errors.New("a revision has all services: leave out `service "+r.Service+"`, or use edit to change only that one"))
+	}
 	want, check := revision.Request{Rollback: true}, false
 	for i, a := range r.Args {
 		switch n, _ := strconv.Atoi(a.Text); {
