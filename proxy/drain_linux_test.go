@@ -351,7 +351,8 @@ func (c caller) seenAs() netip.AddrPort {
 
 func TestListeningPorts(t *testing.T) {
 	needNativeSockets(t)
-	s := newTestProxy(t, Options{Virtual: []netip.Addr{local4, local6}})
+	linkLocal := netip.MustParseAddr("fe80::1") // cannot be bound
+	s := newTestProxy(t, Options{Virtual: []netip.Addr{local4, linkLocal, local6}})
 	if got := s.ListeningPorts(); got != nil {
 		t.Errorf("got %v for a port on the machine's own address", got)
 	}

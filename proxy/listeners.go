@@ -54,7 +54,8 @@ func (p *Proxy) SetVirtual(addrs []netip.Addr) {
 func (o *Options) isVirtual(a netip.Addr) bool { return slices.Contains(o.Virtual, a.Unmap()) }
 
 // listenAddrsOf returns the addresses that a service listens on: none, one, or, for a bare port,
-// that port on each virtual address.
+// that port on each virtual address. An IPv6 link-local one is left out, since it cannot be bound
+// without an interface.
 func (p *Proxy) listenAddrsOf(sv *state.Service) (all []listenAddr) {
 	switch path := sv.Listen.Path(); {
 	case sv.Listen.Text == "", sv.Engine() == state.EngineDirect:
@@ -65,7 +66,9 @@ func (p *Proxy) listenAddrsOf(sv *state.Service) (all []listenAddr) {
 		all = []listenAddr{{addr: sv.Listen.Addr}}
 	default:
 		for _, a := range p.opts.Virtual {
-			all = append(all, listenAddr{addr: netip.AddrPortFrom(a, sv.Listen.Addr.Port())})
+			if a.Is4() || !a.IsLinkLocalUnicast() {
+				all = append(all, listenAddr{addr: netip.AddrPortFrom(a, sv.Listen.Addr.Port())})
+			}
 		}
 	}
 	for i := range all {

@@ -163,6 +163,10 @@ func (c *checks) port(at position, named string, l state.Listen) {
 // notVirtual warns about a listener that does not move with the virtual addresses.
 func (c *checks) notVirtual(at position, l state.Listen) {
 	ip := l.Addr.Addr()
+	isBindable := func(a netip.Addr) bool { return a.Is4() || !a.IsLinkLocalUnicast() }
+	if l.Bare() && len(c.Local.VIPs) > 0 && !slices.ContainsFunc(c.Local.Virtual(), isBindable) {
+		c.warnf(at, "a port alone does not listen on a link-local address, and there is no other vip: write listen :::%s", l.Text)
+	}
 	if len(c.Local.VIPs) == 0 || !c.Local.Clustered() || l.Path() != "" || l.Bare() || ip.IsUnspecified() || c.isVIP(ip) {
 		return
 	}

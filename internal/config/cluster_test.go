@@ -384,6 +384,7 @@ func TestCheckFindsInACluster(t *testing.T) {
 		{shop + "peers 10.0.0.1 10.0.0.2:witness 10.0.0.3:witness\n", "pen.conf:5:1: warning: only 10.0.0.1 can hold an address, the other peers are witnesses"},
 		{shop + strings.Repeat("vip 10.0.0.10/24\n", MaxVIPs), "pen.conf:68:1: error: more than 64 virtual addresses"},
 		{shop + "listen 10.0.0.11:80\n", "pen.conf:5:1: warning: 10.0.0.11:80 is not a virtual address: it does not move to another node"},
+		{strings.Replace(shop, "10.0.0.10/24", "fe80::1/64 dev eth0", 1) + "listen 80\n", "pen.conf:5:1: warning: a port alone does not listen on a link-local address, and there is no other vip: write listen :::80"},
 		{shop + "listen *:7950\n", "pen.conf:5:1: error: *:7950 conflicts with the cluster port 7950"},
 		{shop + "control 10.0.0.10:8888\n", "pen.conf:5:1: error: control 10.0.0.10:8888 is on a virtual address, which is not always this node's"},
 		{shop + "control 10.0.0.11:7950\n", "pen.conf:5:1: error: control 10.0.0.11:7950 conflicts with the cluster port"},
