@@ -98,9 +98,9 @@ func (v *VIP) holdAllowed() (hold, answer bool) {
 	return f.passing, f.answering && w.Answer
 }
 
-// fenceIsOverdue reports whether the fence has expired since it was last seen open, as after a freeze.
-// The guard may have removed the addresses. They must not return before it has reopened, since their
-// routes would attract clients whose packets it drops.
+// fenceIsOverdue reports whether the guard's deadline has passed since the fence was last renewed, as
+// after a freeze. The addresses must then not return before the fence has reopened, since their routes
+// would attract clients whose packets it drops.
 func (v *VIP) fenceIsOverdue() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()

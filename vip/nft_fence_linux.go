@@ -161,10 +161,13 @@ func (f *fence) build(left time.Duration, answer bool) error {
 	if err != nil {
 		return err
 	}
+	rules, err := f.list()
+	if err != nil {
+		return err
+	}
 	// Another program may have changed the tables already. That calls for a repair like any other.
-	f.rules, err = f.list()
-	f.damaged = err != nil || len(f.rules) != f.ruleCount
-	f.generation, f.ownChanges, f.checkedAt = gen, 0, time.Now()
+	f.damaged = len(rules) != f.ruleCount
+	f.rules, f.generation, f.ownChanges, f.checkedAt = rules, gen, 0, time.Now()
 	return nil
 }
 

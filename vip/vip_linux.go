@@ -264,6 +264,7 @@ func (v *VIP) Run(ctx context.Context) error {
 }
 
 func (v *VIP) endFence() error {
+	v.gag.remove() // faster than ending the tables with their socket
 	v.gag.disconnect()
 	if v.fence == nil {
 		return nil
@@ -314,8 +315,8 @@ func (v *VIP) update(change func(*loopState, *State)) {
 	if visibleOf(s) != before {
 		v.signalChange()
 	}
-	if s.Clear && !wasClear {
-		// Tell the guard at once that there is nothing left to remove.
+	if s.Clear != wasClear {
+		// The guard and the gag must know at once whether an address is left.
 		v.wakeFence.Send()
 	}
 	v.mu.Unlock()
