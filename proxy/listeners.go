@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"pen/internal/base/inet"
 	"pen/state"
 )
 
@@ -66,7 +67,7 @@ func (p *Proxy) listenAddrsOf(sv *state.Service) (all []listenAddr) {
 		all = []listenAddr{{addr: sv.Listen.Addr}}
 	default:
 		for _, a := range p.opts.Virtual {
-			if a.Is4() || !a.IsLinkLocalUnicast() {
+			if !inet.NeedsZone(a) {
 				all = append(all, listenAddr{addr: netip.AddrPortFrom(a, sv.Listen.Addr.Port())})
 			}
 		}

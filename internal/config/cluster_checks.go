@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"pen/internal/base/inet"
 	"pen/state"
 )
 
@@ -106,7 +107,8 @@ func (c *checks) peers() {
 	}
 }
 
-// boundAddrs returns the addresses that a listener binds. A bare port binds every virtual address.
+// boundAddrs returns the addresses that a listener binds. A bare port stands for every virtual
+// address.
 func (c *checks) boundAddrs(l state.Listen) []state.Listen {
 	virtual := c.Local.Virtual()
 	if !l.Bare() || len(virtual) == 0 {
@@ -160,13 +162,17 @@ func (c *checks) port(at position, named string, l state.Listen) {
 	}
 }
 
+// onlyLinkLocal warns about a listener that has no address to which it could be bound.
+func (c *checks) onlyLinkLocal(at position, l state.Listen) {
+	canBind := func(b state.Listen) bool { return !inet.NeedsZone(b.Addr.Addr()) }
+	if s := c.View.Service(at.service); s != nil && !Direct(s) && !slices.ContainsFunc(c.boundAddrs(l), canBind) {
+		c.warnf(at, "pen cannot listen on a link-local address alone: write listen :::%d", l.Addr.Port())
+	}
+}
+
 // notVirtual warns about a listener that does not move with the virtual addresses.
 func (c *checks) notVirtual(at position, l state.Listen) {
 	ip := l.Addr.Addr()
-	isBindable := func(a netip.Addr) bool { return a.Is4() || !a.IsLinkLocalUnicast() }
-	if l.Bare() && len(c.Local.VIPs) > 0 && !slices.ContainsFunc(c.Local.Virtual(), isBindable) {
-		c.warnf(at, "a port alone does not listen on a link-local address, and there is no other vip: write listen :::%s", l.Text)
-	}
 	if len(c.Local.VIPs) == 0 || !c.Local.Clustered() || l.Path() != "" || l.Bare() || ip.IsUnspecified() || c.isVIP(ip) {
 		return
 	}

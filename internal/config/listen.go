@@ -132,6 +132,7 @@ func (c *checks) listeners() {
 		}
 		c.port(at, s.Listen.Text, s.Listen)
 		c.notVirtual(at, s.Listen)
+		c.onlyLinkLocal(at, s.Listen)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"pen/internal/admin/facts"
+	"pen/internal/base/inet"
 	"pen/internal/config"
 	"pen/internal/node/self"
 	"pen/state"
@@ -168,7 +169,7 @@ func (m *machine) listeners() (all []listener, err error) {
 		}
 		udp := s.Protocol == state.UDP
 		for _, v := range vips {
-			if a := v.Prefix.Addr(); s.Listen.Bare() || covers(at.Addr(), a) {
+			if a := v.Prefix.Addr(); s.Listen.Bare() && !inet.NeedsZone(a) || covers(at.Addr(), a) {
 				all = append(all, listener{Port: vip.Port{Addr: a, Port: at.Port(), UDP: udp}, link: v.link.Name, service: s.Name, virtual: true})
 			}
 		}

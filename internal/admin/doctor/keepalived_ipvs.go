@@ -31,8 +31,9 @@ func keepalivedRuns(m *machine) ([]facts.Problem, error) {
 		}
 		return keepalivedProblem("keepalived runs on this machine, too (process " + filepath.Base(dir) + ")"), nil
 	}
-	// The unit's ProtectProc hides the processes of other users, but not their sockets.
-	const vrrp = 112 // the protocol stands in the place of a raw socket's port
+	// The unit's ProtectProc hides the processes of other users, but not their sockets. The protocol
+	// stands in the place of a raw socket's port.
+	const vrrp = 112
 	sockets, _ := m.serverSockets("raw") // some sandboxes lack this table
 	if !slices.ContainsFunc(sockets, func(s netip.AddrPort) bool { return s.Port() == vrrp }) {
 		return nil, nil
