@@ -57,6 +57,7 @@ type engine struct {
 	listeners   atomic.Pointer[map[int32]*listener]
 	conns       atomic.Int64
 	flowCount   atomic.Int64 // UDP flows; each uses a local port
+	twoWayFlows atomic.Int64 // of flowCount, see flow.twoWay
 	emptied     wait.Signal  // signalled when the last connection ends
 	flowBuffers flowBuffers
 	flowOffers  flowOffers

@@ -3,14 +3,13 @@ package proxy
 import (
 	"bytes"
 	"math"
-	"time"
 
 	"pen/proxy/internal/localports"
 )
 
 // A flow counts against its service's conn_max, and needs a descriptor and a local port. When one
-// of these runs out, an old flow is evicted; evictionCandidate and oldest choose which. The new
-// flow inherits its resources directly, so that no other loop can take them in between.
+// of these runs out, an old flow is evicted; loop_udp_evict_choice.go chooses which. The new flow
+// inherits its resources directly, so that no other loop can take them in between.
 
 // maxFlows returns how many flows the machine has ports for.
 func (l *loop) maxFlows() int64 {
@@ -19,10 +18,6 @@ func (l *loop) maxFlows() int64 {
 	}
 	return math.MaxInt64
 }
-
-// clientShareDivisor: when a service is full, a client that has a quarter or more of the loop's
-// share of flows gets a new one only by evicting one of its own.
-const clientShareDivisor = 4
 
 // admitFlow opens a flow for a datagram, evicting another flow if necessary. If no room can be
 // made, the datagram is dropped.
@@ -39,14 +34,13 @@ func (l *loop) admitFlow(n *flowRequest, data []byte) {
 		}
 		return
 	}
-	share := f.settings.Load().ConnMax / l.engine.loopCount()
-	sf := l.flows.ofService(f)
-	index, ok := l.flows.evictionCandidate(sf, n.key.client, max(share/clientShareDivisor, 1), l.awaitsReply)
-	if sf == nil || sf.count < share {
-		// This loop is below its share, so another is above. Rather than evict a protected flow
+	share := l.engine.shareOf(f)
+	index, ok := l.flowToEvict(f, n.key.client)
+	if unused := share.unusedBy(l.flows.ofService(f)); !ok || unused > 0 {
+		// This loop has less than its share, so another has more. Rather than evict a protected flow
 		// here, let that loop make room.
 		if !ok || l.isProtected(index, n.key.client) {
-			owed := sf == nil || sf.count+l.pendingEvictions < share
+			owed := !ok || l.pendingEvictions < unused
 			if l.requestEviction(&evictionRequest{flowRequest: *n, data: data, share: share, owed: owed}) {
 				return
 			}
@@ -59,22 +53,6 @@ func (l *loop) admitFlow(n *flowRequest, data []byte) {
 	}
 	l.replaceFlow(f, index)
 	l.openFlow(n, data)
-}
-
-// replyTimeout is how long a flow counts as waiting for a reply.
-const replyTimeout = time.Second
-
-// isProtected reports whether the flow at index should be spared: it is a two-way flow of another
-// client, or is waiting for a reply.
-func (l *loop) isProtected(index int32, client [16]byte) bool {
-	fl := l.flows.at(index)
-	return fl.twoWay && fl.key.client != client || l.awaitsReply(index)
-}
-
-// awaitsReply reports whether the flow at index has a datagram unanswered for less than
-// replyTimeout.
-func (l *loop) awaitsReply(index int32) bool {
-	return !l.flows.at(index).replied && l.conns.at(index).lastActive+ticks(replyTimeout) > l.tick
 }
 
 // reserveFlowResources reserves a descriptor and a local port for a flow, and reports whether it
@@ -107,7 +85,7 @@ func (l *loop) replaceFlow(f *frontend, index int32) {
 // replaceOldest evicts the loop's least recently used flow of any service, and keeps its descriptor
 // and port reserved. It reports whether there was a flow.
 func (l *loop) replaceOldest() bool {
-	index, ok := l.flows.oldest(&l.conns, noConn)
+	index, ok := l.oldestFlowToEvict(noConn)
 	if ok {
 		l.engine.flowCount.Add(1)
 		l.engine.forceFiles(filesPerFlow)
@@ -119,7 +97,7 @@ func (l *loop) replaceOldest() bool {
 // evictForPort evicts the least recently used flow other than c to free a local port. That is
 // needed when other programs use more ports than maxFlows leaves them.
 func (l *loop) evictForPort(c *conn) bool {
-	index, ok := l.flows.oldest(&l.conns, c.index)
+	index, ok := l.oldestFlowToEvict(c.index)
 	if ok {
 		l.evictFlow(index)
 	}
@@ -128,7 +106,7 @@ func (l *loop) evictForPort(c *conn) bool {
 
 // evictSurplusElsewhere asks the other loops to evict a flow of f if they have more than their
 // share. It does not wait, and only one such request is outstanding at a time.
-func (e *engine) evictSurplusElsewhere(f *frontend, from *loop, share int) {
+func (e *engine) evictSurplusElsewhere(f *frontend, from *loop, share flowShare) {
 	if !f.evictionAsked.CompareAndSwap(false, true) {
 		return
 	}
@@ -148,15 +126,6 @@ func (e *engine) evictSurplusElsewhere(f *frontend, from *loop, share int) {
 	}
 }
 
-// surplusFlow returns the flow of f to evict, if the loop has more than its share.
-func (l *loop) surplusFlow(f *frontend, share int) (int32, bool) {
-	sf := l.flows.ofService(f)
-	if sf == nil || sf.count <= share {
-		return 0, false
-	}
-	return l.flows.evictionCandidate(sf, [16]byte{}, 1, l.awaitsReply)
-}
-
 // maxPendingEvictions is how many datagrams of a loop may wait for evictions in other loops.
 const maxPendingEvictions = 64
 
@@ -167,9 +136,9 @@ type evictionRequest struct {
 	from *loop
 
 	// lacksResources means that the flow is within conn_max but lacks a descriptor or port.
-	// Otherwise the service is full, and only a loop with more than share flows evicts one.
+	// Otherwise the service is full, and only a loop above the share evicts a flow.
 	lacksResources bool
-	share          int
+	share          flowShare
 
 	// owed means that the asking loop stays within its share even if all its requests are granted.
 	// If no loop has a surplus when it is asked, that has moved while the request travelled. Such a
@@ -211,7 +180,7 @@ func (l *loop) handleEviction(req *evictionRequest, next int) {
 		return
 	}
 	if !granted && req.owed && !req.secondRound {
-		req.secondRound, req.share = true, 0
+		req.secondRound, req.share = true, flowShare{}
 		if l.engine.forwardEviction(req, 0) {
 			return
 		}
@@ -249,7 +218,7 @@ func (l *loop) onEvictionDone(req *evictionRequest, room bool) {
 		l.openFlow(&req.flowRequest, req.data)
 	default:
 		l.cancelEviction(req, false)
-		if index, ok := l.flows.evictionCandidate(l.flows.ofService(req.frontend), req.key.client, 1, l.awaitsReply); ok && !req.lacksResources {
+		if index, ok := l.flowToEvict(req.frontend, req.key.client); ok && !req.lacksResources {
 			l.replaceFlow(req.frontend, index)
 			l.openFlow(&req.flowRequest, req.data)
 			return
@@ -266,60 +235,6 @@ func (l *loop) cancelEviction(req *evictionRequest, room bool) {
 	if room || req.lacksResources {
 		req.frontend.releaseConnSlot()
 	}
-}
-
-// evictionCandidate chooses the flow of a full service to evict for a new flow of client: the
-// client's own oldest if it has limit flows or more, otherwise the oldest that is not twoWay,
-// otherwise the oldest. See oldestOf.
-func (fs *flows) evictionCandidate(sf *serviceFlows, client [16]byte, limit int, waits func(index int32) bool) (int32, bool) {
-	if sf == nil {
-		return 0, false
-	}
-	if cf := sf.clients[client]; cf != nil && cf.count >= limit {
-		return fs.oldestOf(&cf.flows, byClient, waits), true
-	}
-	for i := range sf.lists {
-		if index := fs.oldestOf(&sf.lists[i], byUse, waits); index != noConn {
-			return index, true
-		}
-	}
-	return 0, false
-}
-
-// maxSpared is how many flows waiting for a reply oldestOf skips at most. A loop or server may be
-// slow, and a new flow should not evict one whose reply is on its way.
-const maxSpared = 16
-
-// oldestOf returns the least recently used flow of a list that is not waiting for a reply. If the
-// first maxSpared all are, it returns the oldest; noConn if the list is empty.
-func (fs *flows) oldestOf(list *flowList, which int, waits func(index int32) bool) int32 {
-	index := list.oldest
-	for range maxSpared {
-		if index == noConn {
-			break
-		}
-		if !waits(index) {
-			return index
-		}
-		index = fs.at(index).links[which].newer
-	}
-	return list.oldest
-}
-
-// oldest returns the least recently used flow of all services other than except, preferring flows
-// that are not twoWay.
-func (fs *flows) oldest(conns *slab, except int32) (index int32, ok bool) {
-	for i := range 2 {
-		for _, sf := range fs.services {
-			if at := sf.lists[i].oldest; at != noConn && at != except && (!ok || conns.at(at).lastActive < conns.at(index).lastActive) {
-				index, ok = at, true
-			}
-		}
-		if ok {
-			break
-		}
-	}
-	return index, ok
 }
 
 func (l *loop) evictFlow(index int32) {

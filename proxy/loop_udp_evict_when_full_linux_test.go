@@ -3,6 +3,8 @@ package proxy
 import (
 	"fmt"
 	"net"
+	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -88,13 +90,25 @@ func TestEvictionWhenNoLoopHasASurplus(t *testing.T) {
 				fl := l.flows.at(index)
 				req := flowRequest{listener: fl.listener, frontend: s.frontend(""), key: fl.key, peer: fl.peer}
 				req.key.client[15]++ // another client
-				l.requestEviction(&evictionRequest{flowRequest: req, data: []byte("x"), share: conns, owed: c.owed})
+				l.requestEviction(&evictionRequest{flowRequest: req, data: []byte("x"), share: flowShare{flows: conns}, owed: c.owed})
 			})
 			eventually(t, "the new flow", func() bool { return s.Stats("").Accepted == conns+1 })
 			if got := before - flowsOf(other); got != c.evicted {
 				t.Errorf("the other loop has evicted %d flows, want %d", got, c.evicted)
 			}
 		})
+	}
+}
+
+// takePorts takes n local ports, as another program would.
+func takePorts(t testing.TB, n int) {
+	t.Helper()
+	for taken := range n {
+		c, err := net.Dial("udp", "127.0.0.1:53")
+		if err != nil {
+			t.Fatalf("another program has only %d ports: %v", taken, err)
+		}
+		t.Cleanup(func() { c.Close() })
 	}
 }
 
@@ -122,25 +136,11 @@ func TestFlowsLeavePortsForOthers(t *testing.T) {
 		t.Errorf("%d flows, want 56 of 64 ports", n)
 	}
 	callFrom(t, 20000, "127.0.0.1:9003").ask("x", "a x") // there was none of this service
-	var others []net.Conn
-	for range 8 {
-		c, err := net.Dial("udp", "127.0.0.1:53")
-		if err != nil {
-			t.Fatalf("another program has only %d ports: %v", len(others), err)
-		}
-		defer c.Close()
-		others = append(others, c)
-	}
+	takePorts(t, 8)
 	// Others take more ports than were left for them, as soon as there are any.
 	s.set(state.OptIdle, state.Int(1))
 	eventually(t, "no flow left", func() bool { return s.Stats("").Used == 0 })
-	for range 40 {
-		c, err := net.Dial("udp", "127.0.0.1:53")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-	}
+	takePorts(t, 40)
 	s.set(state.OptIdle, state.Int(60))
 	ask(11000)
 	if st := s.Stats(""); st.Refused["ports"] != 0 || st.Refused["full"] != 0 {
@@ -161,4 +161,121 @@ func TestFlowEndsForAPort(t *testing.T) {
 	if v := s.backend.ServerStats()[0]; v.Failures != 0 || s.backend.Stats().Refused[backend.RefusedPorts.String()] != 0 {
 		t.Errorf("server = %+v, %d refused for want of a port", v, s.backend.Stats().Refused[backend.RefusedPorts.String()])
 	}
+}
+
+// stall keeps a loop from working until resume is called.
+func stall(t testing.TB, l *loop) (resume func()) {
+	stalled, released := make(chan struct{}), make(chan struct{})
+	l.post(func(*loop) { close(stalled); <-released })
+	<-stalled
+	resume = sync.OnceFunc(func() { close(released) })
+	t.Cleanup(resume)
+	return resume
+}
+
+// Senders of single datagrams, which may be forged, evict no two-way flow, however the flows are
+// spread over the loops and whichever loop gets a processor.
+func TestSingleDatagramsEvictNoTwoWayFlow(t *testing.T) {
+	needNativeSockets(t)
+	const strangers = 320
+	for _, c := range []struct {
+		name                          string
+		loops, connMax, ports, twoWay int
+		taken                         int // of the ports, by other programs
+		stalls                        bool
+	}{
+		{name: "loops with many two-way flows", loops: 4, connMax: 128, twoWay: 124},
+		{name: "conn_max, one loop at a time", loops: 2, connMax: 290, twoWay: 200, stalls: true},
+		{name: "local ports, one loop at a time", loops: 2, connMax: 1000, ports: 256, twoWay: 134, stalls: true},
+		{name: "ports of other programs", loops: 2, connMax: 1000, ports: 256, taken: 64, twoWay: 100, stalls: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var port uint16
+			if c.ports > 0 {
+				if !inOwnNetwork(t) {
+					return
+				}
+				fewPorts(t, fmt.Sprint(40000, 40000+c.ports-1))
+				takePorts(t, c.taken)
+				port = 20000
+			}
+			s := newUDP(t, Options{Loops: c.loops}, c.connMax, datagrams(t, loopback, called("a")))
+			talkers, others := netip.MustParsePrefix("127.6.0.0/16"), netip.MustParsePrefix("127.7.0.0/16")
+			for _, talker := range s.callersIn(talkers, port, c.twoWay) {
+				talker.ask("1", "a 1")
+				talker.ask("2", "a 2")
+			}
+			f, loops := s.frontend(""), s.engine.runningLoops()
+			handled := func() int { return int(f.accepted.Load()+f.droppedFull.Load()) - c.twoWay }
+			send := func() {
+				for _, stranger := range s.callersIn(others, port, strangers) {
+					stranger.say("x")
+				}
+			}
+			if c.stalls { // the second loop takes all the room, and then does not answer the first
+				resumeFirst := stall(t, loops[0])
+				send()
+				eventually(t, "the second loop evicts", func() bool { return f.evicted.Load() > 0 })
+				resumeSecond := stall(t, loops[1])
+				before := handled()
+				resumeFirst()
+				eventually(t, "the first loop gives up asking", func() bool { return handled() > before })
+				resumeSecond()
+			} else {
+				send()
+			}
+			eventually(t, "all datagrams are handled", func() bool { return handled() == strangers })
+			if left := s.flowsFrom(talkers); left != c.twoWay {
+				t.Errorf("%d of %d two-way flows are left", left, c.twoWay)
+			}
+		})
+	}
+}
+
+// Two-way flows that fill the service, or use all ports, do not keep new clients out.
+func TestTwoWayFlowsMakeRoomWhenThereAreNoOthers(t *testing.T) {
+	for _, limit := range []string{"conn_max", "local ports", "ports of other programs"} {
+		t.Run(limit, func(t *testing.T) {
+			connMax, loops, port := 28, 4, uint16(0)
+			if limit != "conn_max" {
+				if !inOwnNetwork(t) {
+					return
+				}
+				fewPorts(t, "40000 40031")
+				connMax, port = 1000, 20000
+			}
+			if limit == "ports of other programs" {
+				takePorts(t, 16)
+				loops = 1 // a loop that has no flow cannot free a port
+			}
+			s := newUDP(t, Options{Loops: loops}, connMax, datagrams(t, loopback, called("a")))
+			for _, c := range s.callersIn(netip.MustParsePrefix("127.6.0.0/16"), port, 200) {
+				c.ask("1", "a 1")
+				c.ask("2", "a 2")
+			}
+			if st := s.Stats(""); st.Used > 28 || st.Refused["full"] != 0 {
+				t.Errorf("stats = %+v", st)
+			}
+		})
+	}
+}
+
+// callersIn makes n callers, each with another address of the network. Port 0 takes local ports.
+func (s *testProxy) callersIn(network netip.Prefix, port uint16, n int) (all []caller) {
+	s.t.Helper()
+	for addr := network.Addr().Next(); len(all) < n; addr = addr.Next() {
+		d := net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, port))}
+		c, err := d.Dial("udp", s.Address(""))
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		s.t.Cleanup(func() { c.Close() })
+		all = append(all, caller{s.t, c})
+	}
+	return all
+}
+
+// flowsFrom counts the flows whose client is in the network.
+func (s *testProxy) flowsFrom(network netip.Prefix) int {
+	return len(slices.DeleteFunc(s.Connections(""), func(c ConnStats) bool { return !network.Contains(c.client) }))
 }

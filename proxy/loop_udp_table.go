@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"net/netip"
+	"sync/atomic"
 
 	"pen/proxy/internal/dnsmatch"
 	"pen/proxy/internal/sock"
@@ -58,6 +59,7 @@ type flowList struct{ oldest, newest int32 }
 type serviceFlows struct {
 	frontend *frontend
 	count    int
+	twoWay   int         // of count
 	lists    [2]flowList // not twoWay, and twoWay
 	clients  map[[16]byte]*clientFlows
 }
@@ -73,6 +75,7 @@ type flows struct {
 	table    map[flowKey]int32
 	parts    []*[chunkSize]flow
 	services map[*frontend]*serviceFlows
+	twoWay   *atomic.Int64 // engine.twoWayFlows
 	spares   spareSockets
 	lastUser map[sock.FD]int32 // the slab index of the last flow with each reusable socket
 }
@@ -128,6 +131,9 @@ func (fs *flows) remove(index int32) {
 	sf, cf := fl.service, fl.client
 	fs.unlink(fl.list(), byUse, index)
 	fs.unlink(&cf.flows, byClient, index)
+	if fl.twoWay {
+		fs.countTwoWay(sf, -1)
+	}
 	if cf.count--; cf.count == 0 {
 		delete(sf.clients, fl.key.client)
 	}
@@ -146,13 +152,23 @@ func (fs *flows) touch(index int32) {
 	fl.replied, fl.followUps = false, min(fl.followUps+1, oneWayAfter)
 	if prove := fl.answered && !fl.twoWay; prove || fl.list().newest != index {
 		fs.unlink(fl.list(), byUse, index)
-		fl.twoWay = fl.twoWay || prove
+		if prove {
+			fl.twoWay = true
+			fs.countTwoWay(fl.service, 1)
+		}
 		fs.append(fl.list(), byUse, index)
 	}
 	if cf.flows.newest != index {
 		fs.unlink(&cf.flows, byClient, index)
 		fs.append(&cf.flows, byClient, index)
 	}
+}
+
+// countTwoWay adds n to the two-way flows of sf, of its service in all loops, and of all services.
+func (fs *flows) countTwoWay(sf *serviceFlows, n int) {
+	sf.twoWay += n
+	sf.frontend.twoWayFlows.Add(int64(n))
+	fs.twoWay.Add(int64(n))
 }
 
 // list returns the list of the service that the flow is in.

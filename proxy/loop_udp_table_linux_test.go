@@ -3,6 +3,7 @@ package proxy
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -34,7 +35,7 @@ func (c *crowdOf) talk(flows string) {
 func (c *crowdOf) leave(client byte, limit int) string {
 	var all strings.Builder
 	for {
-		index, ok := c.evictionCandidate(c.ofService(c.f), [16]byte{client}, limit, func(index int32) bool { return strings.ContainsRune(c.waits, 'a'+index) })
+		index, ok := c.evictionCandidate(c.ofService(c.f), [16]byte{client}, limit, false, func(index int32) bool { return strings.ContainsRune(c.waits, 'a'+index) })
 		if !ok {
 			return all.String()
 		}
@@ -60,7 +61,7 @@ func TestWhoLeavesForANewFlow(t *testing.T) {
 		{"who waits for an answer stays", "1234", "", "", "ab", '5', 9, "cdab"},
 		{"also of his own", "1222", "", "", "b", '2', 2, "cdab"},
 	} {
-		w := &crowdOf{f: &frontend{}, waits: c.waits}
+		w := &crowdOf{flows: flows{twoWay: new(atomic.Int64)}, f: &frontend{}, waits: c.waits}
 		w.come(c.clients)
 		w.talk(c.talk)
 		for _, f := range c.used {
@@ -71,6 +72,9 @@ func TestWhoLeavesForANewFlow(t *testing.T) {
 		}
 		if len(w.table) != 0 || len(w.services) != 0 {
 			t.Errorf("%s: left over: %d flows, %d crowds", c.about, len(w.table), len(w.services))
+		}
+		if all, ofService := w.twoWay.Load(), w.f.twoWayFlows.Load(); all != 0 || ofService != 0 {
+			t.Errorf("%s: %d two-way flows are still counted, %d of the service", c.about, all, ofService)
 		}
 	}
 }

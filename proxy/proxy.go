@@ -217,6 +217,7 @@ type frontend struct {
 	saturated  atomic.Uint64    // times that clients had to wait for a connection slot
 	fullLog    tally.LogLimiter // of warnings that they do
 
+	twoWayFlows      atomic.Int64  // in all loops, see flow.twoWay
 	evictionAsked    atomic.Bool   // a loop was asked to end a flow for another
 	droppedFull      atomic.Uint64 // datagrams dropped for lack of a slot for their flow
 	droppedFlood     atomic.Uint64 // datagrams of new clients dropped in a flood

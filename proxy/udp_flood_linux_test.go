@@ -5,11 +5,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/netip"
 	"os"
 	"runtime"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -156,16 +154,8 @@ func TestFloodDoesNotPushOutWhoTalks(t *testing.T) {
 		limit, on = 1, apart(t)
 	}
 	s := newUDP(t, Options{Loops: 2}, 1200, datagrams(t, loopback, called("a")))
-	var callers []caller
-	for i := range 1000 {
-		d := net.Dialer{LocalAddr: &net.UDPAddr{IP: net.IPv4(127, 5, byte(i>>8), byte(i))}}
-		c, err := d.Dial("udp", s.Address(""))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { c.Close() })
-		callers = append(callers, caller{t, c})
-	}
+	honest := netip.MustParsePrefix("127.5.0.0/16")
+	callers := s.callersIn(honest, 0, 1000)
 	for _, c := range callers { // so that each has a conversation
 		for answers := 0; answers < 3; {
 			c.say("x")
@@ -189,10 +179,8 @@ func TestFloodDoesNotPushOutWhoTalks(t *testing.T) {
 	said := fmt.Sprintf("%.0f forged datagrams a second; %d questions, %.2f %% not answered, without %.2f %%; %v, %d flows, %d ended for others",
 		float64(sent.Load())/time.Since(begun).Seconds(), asked, loud, quiet, st.Refused, st.Used, st.EvictedFlows)
 	t.Log(said)
-	honest := netip.MustParsePrefix("127.5.0.0/16")
 	eventually(t, "all conversations are left", func() bool { // a loop that is busy is not waited for by who asks
-		all := slices.DeleteFunc(s.Connections(""), func(c ConnStats) bool { return !honest.Contains(c.client) })
-		return len(all) == len(callers)
+		return s.flowsFrom(honest) == len(callers)
 	})
 	if loud > quiet+limit || st.Used > 1200 || st.EvictedFlows == 0 {
 		t.Error(said)

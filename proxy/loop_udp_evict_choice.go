@@ -1,0 +1,132 @@
+package proxy
+
+import "time"
+
+// flowShare is how many flows of a full service each loop is entitled to.
+type flowShare struct {
+	flows int
+
+	// sparesTwoWay means that two-way flows are neither counted nor evicted.
+	sparesTwoWay bool
+}
+
+// shareOf divides among the loops what the two-way flows of f leave of its conn_max. If that is
+// less than one flow for each, it divides all of conn_max.
+func (e *engine) shareOf(f *frontend) flowShare {
+	connMax, loops := f.settings.Load().ConnMax, e.loopCount()
+	if left := connMax - int(f.twoWayFlows.Load()); left >= loops {
+		return flowShare{flows: left / loops, sparesTwoWay: true}
+	}
+	return flowShare{flows: connMax / loops}
+}
+
+// unusedBy returns how far a loop with the flows sf is below the share; negative if it is above.
+func (s flowShare) unusedBy(sf *serviceFlows) int {
+	switch {
+	case sf == nil:
+		return s.flows
+	case s.sparesTwoWay:
+		return s.flows - (sf.count - sf.twoWay)
+	}
+	return s.flows - sf.count
+}
+
+// clientShareDivisor: when a service is full, a client that has a quarter or more of a loop's part
+// of conn_max gets a new flow only by evicting one of its own.
+const clientShareDivisor = 4
+
+// flowToEvict returns the flow of the full service f that this loop can give up for a new flow of
+// client.
+func (l *loop) flowToEvict(f *frontend, client [16]byte) (int32, bool) {
+	clientLimit := max(f.settings.Load().ConnMax/l.engine.loopCount()/clientShareDivisor, 1)
+	return l.flows.evictionCandidate(l.flows.ofService(f), client, clientLimit, l.engine.shareOf(f).sparesTwoWay, l.awaitsReply)
+}
+
+// surplusFlow returns the flow of f to evict, if the loop has more than its share.
+func (l *loop) surplusFlow(f *frontend, share flowShare) (int32, bool) {
+	if share.unusedBy(l.flows.ofService(f)) >= 0 {
+		return 0, false
+	}
+	return l.flowToEvict(f, [16]byte{})
+}
+
+// oldestFlowToEvict returns the flow of any service that this loop can give up for a descriptor or
+// port. newFlow is the flow that needs it, or noConn if that is not open yet. As in shareOf, two-way
+// flows are spared while there is another flow for each loop.
+func (l *loop) oldestFlowToEvict(newFlow int32) (int32, bool) {
+	others := l.engine.flowCount.Load() - l.engine.twoWayFlows.Load()
+	if newFlow != noConn {
+		others--
+	}
+	index, ok := l.flows.oldest(&l.conns, newFlow)
+	return index, ok && (!l.flows.at(index).twoWay || others < int64(l.engine.loopCount()))
+}
+
+// replyTimeout is how long a flow counts as waiting for a reply.
+const replyTimeout = time.Second
+
+// isProtected reports whether the flow at index should be spared: it is a two-way flow of another
+// client, or is waiting for a reply.
+func (l *loop) isProtected(index int32, client [16]byte) bool {
+	fl := l.flows.at(index)
+	return fl.twoWay && fl.key.client != client || l.awaitsReply(index)
+}
+
+// awaitsReply reports whether the flow at index has a datagram unanswered for less than
+// replyTimeout.
+func (l *loop) awaitsReply(index int32) bool {
+	return !l.flows.at(index).replied && l.conns.at(index).lastActive+ticks(replyTimeout) > l.tick
+}
+
+// evictionCandidate chooses the flow of a full service to evict for a new flow of client: the
+// client's own oldest if it has limit flows or more, otherwise the oldest that is not twoWay,
+// otherwise the oldest, unless sparesTwoWay. See oldestOf.
+func (fs *flows) evictionCandidate(sf *serviceFlows, client [16]byte, limit int, sparesTwoWay bool, waits func(index int32) bool) (int32, bool) {
+	if sf == nil {
+		return 0, false
+	}
+	if cf := sf.clients[client]; cf != nil && cf.count >= limit {
+		return fs.oldestOf(&cf.flows, byClient, waits), true
+	}
+	index := fs.oldestOf(&sf.lists[0], byUse, waits)
+	if index == noConn && !sparesTwoWay {
+		index = fs.oldestOf(&sf.lists[1], byUse, waits)
+	}
+	return index, index != noConn
+}
+
+// maxSpared is how many flows waiting for a reply oldestOf skips at most. A loop or server may be
+// slow, and a new flow should not evict one whose reply is on its way.
+const maxSpared = 16
+
+// oldestOf returns the least recently used flow of a list that is not waiting for a reply. If the
+// first maxSpared all are, it returns the oldest; noConn if the list is empty.
+func (fs *flows) oldestOf(list *flowList, which int, waits func(index int32) bool) int32 {
+	index := list.oldest
+	for range maxSpared {
+		if index == noConn {
+			break
+		}
+		if !waits(index) {
+			return index
+		}
+		index = fs.at(index).links[which].newer
+	}
+	return list.oldest
+}
+
+// oldest returns the least recently used flow of all services other than except, preferring flows
+// that are not twoWay.
+func (fs *flows) oldest(conns *slab, except int32) (index int32, ok bool) {
+	for i := range 2 {
+		for _, sf := range fs.services {
+			if at := sf.lists[i].oldest; at != noConn && at != except && (!ok || conns.at(at).lastActive < conns.at(index).lastActive) {
+				index, ok = at, true
+			}
+		}
+		if ok {
+			break
+		}
+	}
+	return index, ok
+}
