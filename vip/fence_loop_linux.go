@@ -97,13 +97,13 @@ func (v *VIP) setFence(w Desired, left time.Duration) {
 		v.update(func(f *loopState, _ *State) { f.maybePassing, f.maybeAnswering = true, f.maybeAnswering || w.Answer })
 	}
 	err := v.fence.open(left, w.Answer)
-	if errors.Is(err, errLapsed) {
+	if errors.Is(err, errFenceLost) {
 		// The fence expired before the renewal. Reopen it only if the lease is still valid.
 		err = v.reopen()
 	}
 	if _, still := v.currentDesired(); left > 0 && still == 0 && err == nil {
 		// The lease ended during the call, while this process was busy or frozen.
-		if err = v.fence.close(); errors.Is(err, errLapsed) {
+		if err = v.fence.close(); errors.Is(err, errFenceLost) {
 			err = v.repairFence(0, false)
 		}
 	}
@@ -127,7 +127,7 @@ func (v *VIP) reopen() error {
 	w, left := v.currentDesired()
 	if ok, err := v.fence.inspect(); err == nil && ok {
 		v.update(func(_ *loopState, s *State) { s.Lapsed++ })
-		if err := v.fence.open(left, w.Answer); !errors.Is(err, errLapsed) {
+		if err := v.fence.open(left, w.Answer); !errors.Is(err, errFenceLost) {
 			return err
 		}
 		w, left = v.currentDesired()

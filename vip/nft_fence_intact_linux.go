@@ -29,8 +29,8 @@ func (f *fence) intact() (bool, error) {
 }
 
 func (f *fence) inspect() (bool, error) {
-	if f.damaged {
-		return false, nil
+	if len(f.rules) != f.ruleCount {
+		return false, nil // another program changed the last build before it could be read
 	}
 	gen, err := f.readGeneration()
 	if err != nil {

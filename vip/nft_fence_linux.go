@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errLapsed means that a renewal came too late, or that another program has deleted the tables.
-var errLapsed = errors.New("the kernel lease had run out")
+// errFenceLost means that a renewal came too late, or that another program has deleted the tables.
+var errFenceLost = errors.New("the kernel lease had run out")
 
 // netlinkTimeout bounds the wait for the kernel's answer to one batch.
 const netlinkTimeout = time.Second
@@ -47,8 +47,7 @@ type fence struct {
 	passing, answering phase
 
 	ruleCount  int      // number of rules in the last build
-	rules      []ruleID // as we made them
-	damaged    bool     // the last build was changed before its rules could be read
+	rules      []ruleID // as read right after it
 	checkedAt  time.Time
 	generation uint32 // nftables' change counter when the rules were last verified
 	ownChanges uint32 // our changes since
@@ -165,8 +164,6 @@ func (f *fence) build(left time.Duration, answer bool) error {
 	if err != nil {
 		return err
 	}
-	// Another program may have changed the tables already. That calls for a repair like any other.
-	f.damaged = len(rules) != f.ruleCount
 	f.rules, f.generation, f.ownChanges, f.checkedAt = rules, gen, 0, time.Now()
 	return nil
 }
@@ -238,7 +235,7 @@ func (f *fence) remove() error {
 // open lets packets pass for left, at most f.lease, and lets the kernel answer for as long if
 // answer is set. A zero duration closes the fence.
 //
-// An open fence is renewed only if it is still open in the kernel; otherwise open returns errLapsed
+// An open fence is renewed only if it is still open in the kernel; otherwise open returns errFenceLost
 // and changes nothing. So a process that was frozen between its decision and this call cannot
 // reopen a fence that has closed.
 func (f *fence) open(left time.Duration, answer bool) error {
@@ -258,7 +255,7 @@ func (f *fence) open(left time.Duration, answer bool) error {
 		})
 	}
 	if errors.Is(err, unix.ENOENT) {
-		return errLapsed
+		return errFenceLost
 	}
 	if err != nil {
 		return fmt.Errorf("renew kernel lease: %w", err)

@@ -871,8 +871,8 @@ func TestLateRenewalOpensNothing(t *testing.T) {
 		must(t, f.open(50*time.Millisecond, true))
 		// Elements do not announce their end.
 		time.Sleep(80 * time.Millisecond)
-		if err := f.open(50*time.Millisecond, true); !errors.Is(err, errLapsed) {
-			t.Errorf("renewal after the end: %v, want %v", err, errLapsed)
+		if err := f.open(50*time.Millisecond, true); !errors.Is(err, errFenceLost) {
+			t.Errorf("renewal after the end: %v, want %v", err, errFenceLost)
 		}
 		for _, s := range []*nftables.Set{f.pass4, f.pass6, f.answer4, f.answer6} {
 			c, err := nftables.New()
