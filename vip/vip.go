@@ -19,6 +19,8 @@ import (
 	"net/netip"
 	"os/exec"
 	"time"
+
+	"pen/internal/base/inet"
 )
 
 // An Address is one virtual address.
@@ -193,7 +195,7 @@ func (c *Config) validate() error {
 			errs = append(errs, fmt.Errorf("vip %v: write it without mapping and zone", a))
 		case ip.IsUnspecified(), ip.IsLoopback(), ip.IsMulticast(), ip == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
 			errs = append(errs, fmt.Errorf("vip %v: not a unicast address", a))
-		case ip.IsLinkLocalUnicast() && ip.Is6() && a.Link == "":
+		case inet.NeedsZone(ip) && a.Link == "":
 			errs = append(errs, fmt.Errorf("vip %v: every interface has this subnet; add `dev INTERFACE`", a))
 		case seen[ip]:
 			errs = append(errs, fmt.Errorf("vip %v: given twice", a))

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"pen/internal/base/inet"
 )
 
 // Bounds of a cluster.
@@ -225,7 +227,7 @@ func checkNodeAddr(a netip.Addr) error {
 		return fmt.Errorf("%s: write it as %s", a, a.Unmap())
 	case a.IsUnspecified(), a.IsMulticast(), a == broadcast:
 		return fmt.Errorf("%s is not a unicast address", a)
-	case a.Is6() && a.IsLinkLocalUnicast():
+	case inet.NeedsZone(a):
 		return fmt.Errorf("%s: a link-local address has a different meaning on each interface; give another one", a)
 	}
 	return nil

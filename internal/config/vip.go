@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"pen/internal/base/inet"
 	"pen/state"
 )
 
@@ -61,7 +62,7 @@ func parseVIP(words []string) (v VIP, err error) {
 			return v, err
 		}
 	}
-	if ip := v.Prefix.Addr(); v.Link == "" && ip.Is6() && ip.IsLinkLocalUnicast() {
+	if ip := v.Prefix.Addr(); v.Link == "" && inet.NeedsZone(ip) {
 		return v, fmt.Errorf("%s: every interface has this subnet; name the interface: vip %s dev LINK", ip, v.Prefix)
 	}
 	return v, nil
