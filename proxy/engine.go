@@ -56,9 +56,8 @@ type engine struct {
 	loops       atomic.Pointer[[]*loop] // while they run
 	listeners   atomic.Pointer[map[int32]*listener]
 	conns       atomic.Int64
-	flowCount   atomic.Int64 // UDP flows; each uses a local port
-	twoWayFlows atomic.Int64 // of flowCount, see flow.twoWay
-	emptied     wait.Signal  // signalled when the last connection ends
+	flowCounts  flowCounts  // of all services; each flow uses a local port
+	emptied     wait.Signal // signalled when the last connection ends
 	flowBuffers flowBuffers
 	flowOffers  flowOffers
 	unopened    unopenedFlows

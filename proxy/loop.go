@@ -105,7 +105,7 @@ func newLoop(e *engine, index int) (*loop, error) {
 		engine: e, index: index, poller: poller, done: make(chan struct{}),
 		events: make([]sock.Event, maxEvents), buf: make([]byte, bufferSize),
 	}
-	l.flows.twoWay = &e.twoWayFlows
+	l.flows.engineCounts = &e.flowCounts
 	l.conns.free, l.queued = noConn, map[int32]*backend.Waiter{}
 	l.hellos, l.handshakes = map[int32]awaitedHello{}, map[int32]*handshake{}
 	l.sessions, l.serverConns = map[int32]*loopSession{}, map[int32]*serverConn{}

@@ -199,7 +199,7 @@ func (l *loop) close(c *conn) {
 	if c.phase == phaseFlow {
 		l.flows.remove(c.index)
 		files = filesPerFlow
-		l.engine.flowCount.Add(-1)
+		l.engine.countFlows(f, -1)
 	}
 	hadSockets := c.phase != phasePromoted
 	if !hadSockets {

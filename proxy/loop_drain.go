@@ -96,7 +96,7 @@ func (l *loop) askToReconnect(c *conn) {
 // udpFlows returns the sides of UDP flows whose datagrams arrive at the holder of the addresses,
 // except those of flows that the next holder inherits or starts anew.
 func (e *engine) udpFlows() []inet.Flow {
-	if e.flowCount.Load() == 0 {
+	if e.flowCounts.all.Load() == 0 {
 		return nil
 	}
 	return slices.Concat(awaitLoops(e, func(l *loop) (all []inet.Flow) {

@@ -188,7 +188,7 @@ func (l *loop) adoptFlow(r *FlowRecord, ln *listener, fd sock.FD) (_ *conn, took
 	if v == nil || v.String() != r.Address || !f.tryAcquire() {
 		return nil, false
 	}
-	if !l.reserveFlowResources() {
+	if !l.reserveFlowResources(f) {
 		f.releaseConnSlot()
 		return nil, false
 	}

@@ -29,7 +29,7 @@ func (l *loop) dialPlanFor(c *conn, v *backend.Server, settings *state.Settings)
 func (l *loop) hasVirtualPorts() bool {
 	e := l.engine
 	ports, foreign := int64(e.localPorts.Current(l.now).Count), e.sources.foreignUDPPorts.Load()
-	return foreign == 0 || ports == 0 || ports-foreign-e.flowCount.Load() >= ports/localports.ReservedShare/2
+	return foreign == 0 || ports == 0 || ports-foreign-e.flowCounts.all.Load() >= ports/localports.ReservedShare/2
 }
 
 // connectFrom connects c to v from the source address or, with transparent, from the client's. If

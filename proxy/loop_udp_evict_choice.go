@@ -10,14 +10,14 @@ type flowShare struct {
 	sparesTwoWay bool
 }
 
-// shareOf divides among the loops what the two-way flows of f leave of its conn_max. If that is
-// less than one flow for each, it divides all of conn_max.
+// shareOf divides among the loops the flows of f that are not two-way. If there is less than one
+// for each, it divides all of conn_max.
 func (e *engine) shareOf(f *frontend) flowShare {
-	connMax, loops := f.settings.Load().ConnMax, e.loopCount()
-	if left := connMax - int(f.twoWayFlows.Load()); left >= loops {
-		return flowShare{flows: left / loops, sparesTwoWay: true}
+	loops := e.loopCount()
+	if others := f.flowCounts.notTwoWay(); others >= loops {
+		return flowShare{flows: others / loops, sparesTwoWay: true}
 	}
-	return flowShare{flows: connMax / loops}
+	return flowShare{flows: f.settings.Load().ConnMax / loops}
 }
 
 // unusedBy returns how far a loop with the flows sf is below the share; negative if it is above.
@@ -26,7 +26,7 @@ func (s flowShare) unusedBy(sf *serviceFlows) int {
 	case sf == nil:
 		return s.flows
 	case s.sparesTwoWay:
-		return s.flows - (sf.count - sf.twoWay)
+		return s.flows - (sf.count - sf.twoWayCount)
 	}
 	return s.flows - sf.count
 }
@@ -50,16 +50,11 @@ func (l *loop) surplusFlow(f *frontend, share flowShare) (int32, bool) {
 	return l.flowToEvict(f, [16]byte{})
 }
 
-// oldestFlowToEvict returns the flow of any service that this loop can give up for a descriptor or
-// port. newFlow is the flow that needs it, or noConn if that is not open yet. As in shareOf, two-way
-// flows are spared while there is another flow for each loop.
-func (l *loop) oldestFlowToEvict(newFlow int32) (int32, bool) {
-	others := l.engine.flowCount.Load() - l.engine.twoWayFlows.Load()
-	if newFlow != noConn {
-		others--
-	}
-	index, ok := l.flows.oldest(&l.conns, newFlow)
-	return index, ok && (!l.flows.at(index).twoWay || others < int64(l.engine.loopCount()))
+// oldestFlowToEvict returns the flow of any service that this loop can give up for a descriptor and
+// a port. As in shareOf, two-way flows are spared while there is another flow for each loop.
+func (l *loop) oldestFlowToEvict() (int32, bool) {
+	index, ok := l.flows.oldest(&l.conns, noConn)
+	return index, ok && (!l.flows.at(index).twoWay || l.engine.flowCounts.notTwoWay() < l.engine.loopCount())
 }
 
 // replyTimeout is how long a flow counts as waiting for a reply.

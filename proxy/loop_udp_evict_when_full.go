@@ -24,7 +24,7 @@ func (l *loop) maxFlows() int64 {
 func (l *loop) admitFlow(n *flowRequest, data []byte) {
 	f := n.frontend
 	if f.tryAcquire() {
-		if l.reserveFlowResources() || l.replaceOldest() {
+		if l.reserveFlowResources(f) || l.replaceOldest(f) {
 			l.openFlow(n, data)
 			return
 		}
@@ -37,8 +37,8 @@ func (l *loop) admitFlow(n *flowRequest, data []byte) {
 	share := l.engine.shareOf(f)
 	index, ok := l.flowToEvict(f, n.key.client)
 	if unused := share.unusedBy(l.flows.ofService(f)); !ok || unused > 0 {
-		// This loop has less than its share, so another has more. Rather than evict a protected flow
-		// here, let that loop make room.
+		// This loop has nothing to evict, or less than its share, so that another has more. Rather
+		// than evict a protected flow here, let another loop make room.
 		if !ok || l.isProtected(index, n.key.client) {
 			owed := !ok || l.pendingEvictions < unused
 			if l.requestEviction(&evictionRequest{flowRequest: *n, data: data, share: share, owed: owed}) {
@@ -55,21 +55,22 @@ func (l *loop) admitFlow(n *flowRequest, data []byte) {
 	l.openFlow(n, data)
 }
 
-// reserveFlowResources reserves a descriptor and a local port for a flow, and reports whether it
-// succeeded.
-func (l *loop) reserveFlowResources() bool {
+// reserveFlowResources reserves a descriptor and a local port for a flow of f, and reports whether
+// it succeeded.
+func (l *loop) reserveFlowResources(f *frontend) bool {
 	if !l.engine.reserveFiles(filesPerFlow) {
 		return false
 	}
-	if l.engine.flowCount.Add(1) > l.maxFlows() {
-		l.releaseFlowResources()
+	l.engine.countFlows(f, 1)
+	if l.engine.flowCounts.all.Load() > l.maxFlows() {
+		l.releaseFlowResources(f)
 		return false
 	}
 	return true
 }
 
-func (l *loop) releaseFlowResources() {
-	l.engine.flowCount.Add(-1)
+func (l *loop) releaseFlowResources(f *frontend) {
+	l.engine.countFlows(f, -1)
 	l.engine.releaseFiles(filesPerFlow)
 }
 
@@ -77,17 +78,17 @@ func (l *loop) releaseFlowResources() {
 // descriptor and its port reserved for a new flow.
 func (l *loop) replaceFlow(f *frontend, index int32) {
 	f.conns.Add(1)
-	l.engine.flowCount.Add(1)
+	l.engine.countFlows(f, 1)
 	l.engine.forceFiles(filesPerFlow)
 	l.evictFlow(index)
 }
 
 // replaceOldest evicts the loop's least recently used flow of any service, and keeps its descriptor
-// and port reserved. It reports whether there was a flow.
-func (l *loop) replaceOldest() bool {
-	index, ok := l.oldestFlowToEvict(noConn)
+// and port reserved for a flow of f. It reports whether the loop could spare one.
+func (l *loop) replaceOldest(f *frontend) bool {
+	index, ok := l.oldestFlowToEvict()
 	if ok {
-		l.engine.flowCount.Add(1)
+		l.engine.countFlows(f, 1)
 		l.engine.forceFiles(filesPerFlow)
 		l.evictFlow(index)
 	}
@@ -95,9 +96,10 @@ func (l *loop) replaceOldest() bool {
 }
 
 // evictForPort evicts the least recently used flow other than c to free a local port. That is
-// needed when other programs use more ports than maxFlows leaves them.
+// needed when other programs use more ports than maxFlows leaves them. Another loop cannot hand over
+// a port, so a two-way flow is evicted if this loop has no other.
 func (l *loop) evictForPort(c *conn) bool {
-	index, ok := l.oldestFlowToEvict(c.index)
+	index, ok := l.flows.oldest(&l.conns, c.index)
 	if ok {
 		l.evictFlow(index)
 	}
@@ -180,7 +182,7 @@ func (l *loop) handleEviction(req *evictionRequest, next int) {
 		return
 	}
 	if !granted && req.owed && !req.secondRound {
-		req.secondRound, req.share = true, flowShare{}
+		req.secondRound, req.share = true, flowShare{} // so that every flow is a surplus
 		if l.engine.forwardEviction(req, 0) {
 			return
 		}
@@ -193,7 +195,7 @@ func (l *loop) handleEviction(req *evictionRequest, next int) {
 // evictFor evicts a flow for req, and reports whether this loop could spare one.
 func (l *loop) evictFor(req *evictionRequest) bool {
 	if req.lacksResources {
-		return l.replaceOldest()
+		return l.replaceOldest(req.frontend)
 	}
 	index, ok := l.surplusFlow(req.frontend, req.share)
 	if !ok || req.secondRound && l.isProtected(index, req.key.client) {
@@ -230,7 +232,7 @@ func (l *loop) onEvictionDone(req *evictionRequest, room bool) {
 // cancelEviction releases what has been reserved for req.
 func (l *loop) cancelEviction(req *evictionRequest, room bool) {
 	if room {
-		l.releaseFlowResources()
+		l.releaseFlowResources(req.frontend)
 	}
 	if room || req.lacksResources {
 		req.frontend.releaseConnSlot()

@@ -181,13 +181,11 @@ func TestSingleDatagramsEvictNoTwoWayFlow(t *testing.T) {
 	for _, c := range []struct {
 		name                          string
 		loops, connMax, ports, twoWay int
-		taken                         int // of the ports, by other programs
 		stalls                        bool
 	}{
 		{name: "loops with many two-way flows", loops: 4, connMax: 128, twoWay: 124},
 		{name: "conn_max, one loop at a time", loops: 2, connMax: 290, twoWay: 200, stalls: true},
 		{name: "local ports, one loop at a time", loops: 2, connMax: 1000, ports: 256, twoWay: 134, stalls: true},
-		{name: "ports of other programs", loops: 2, connMax: 1000, ports: 256, taken: 64, twoWay: 100, stalls: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var port uint16
@@ -196,7 +194,6 @@ func TestSingleDatagramsEvictNoTwoWayFlow(t *testing.T) {
 					return
 				}
 				fewPorts(t, fmt.Sprint(40000, 40000+c.ports-1))
-				takePorts(t, c.taken)
 				port = 20000
 			}
 			s := newUDP(t, Options{Loops: c.loops}, c.connMax, datagrams(t, loopback, called("a")))
@@ -232,30 +229,47 @@ func TestSingleDatagramsEvictNoTwoWayFlow(t *testing.T) {
 	}
 }
 
-// Two-way flows that fill the service, or use all ports, do not keep new clients out.
+// Two-way flows do not keep new clients out, whatever else uses up the room.
 func TestTwoWayFlowsMakeRoomWhenThereAreNoOthers(t *testing.T) {
-	for _, limit := range []string{"conn_max", "local ports", "ports of other programs"} {
-		t.Run(limit, func(t *testing.T) {
-			connMax, loops, port := 28, 4, uint16(0)
-			if limit != "conn_max" {
+	for _, c := range []struct {
+		name                       string
+		connMax, ports, taken, tcp int
+	}{
+		{name: "conn_max", connMax: 28},
+		{name: "connections from before a change of protocol", connMax: 28, tcp: 4},
+		{name: "local ports", connMax: 1000, ports: 32},
+		{name: "ports of other programs", connMax: 1000, ports: 64, taken: 24},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var port uint16
+			if c.ports > 0 {
 				if !inOwnNetwork(t) {
 					return
 				}
-				fewPorts(t, "40000 40031")
-				connMax, port = 1000, 20000
+				fewPorts(t, fmt.Sprint(40000, 40000+c.ports-1))
+				takePorts(t, c.taken)
+				port = 20000
 			}
-			if limit == "ports of other programs" {
-				takePorts(t, 16)
-				loops = 1 // a loop that has no flow cannot free a port
+			s := newUnstartedProxy(t, Options{Loops: 2}, c.connMax, startServer(t, loopback, echo))
+			s.start()
+			for range c.tcp {
+				exchange(t, s.dial(), "a")
 			}
-			s := newUDP(t, Options{Loops: loops}, connMax, datagrams(t, loopback, called("a")))
-			for _, c := range s.callersIn(netip.MustParsePrefix("127.6.0.0/16"), port, 200) {
-				c.ask("1", "a 1")
-				c.ask("2", "a 2")
+			s.set(state.OptProtocol, state.Int(int(state.UDP)))
+			s.server(0, datagrams(t, loopback, called("a")), nil)
+			for i, client := range s.callersIn(netip.MustParsePrefix("127.6.0.0/16"), port, 300) {
+				client.ask("1", "a 1")
+				if i < 100 || i%5 != 0 { // the others stay one-way
+					client.ask("2", "a 2")
+				}
+				if t.Failed() {
+					t.Fatalf("client %d; stats = %+v", i, s.Stats(""))
+				}
 			}
-			if st := s.Stats(""); st.Used > 28 || st.Refused["full"] != 0 {
-				t.Errorf("stats = %+v", st)
-			}
+			f := s.frontend("")
+			eventually(t, "all but the TCP connections are counted as flows", func() bool {
+				return int(f.conns.Load()-f.flowCounts.all.Load()) == c.tcp
+			})
 		})
 	}
 }

@@ -267,7 +267,7 @@ func (l *loop) claimFlow(ln *listener, f *frontend, key *flowKey) (index int32, 
 	var c *conn
 	if v := f.backend.ServerAt(offer.flow.Server, offer.flow.Address); v != nil {
 		f.conns.Add(1)
-		e.flowCount.Add(1)
+		e.countFlows(f, 1)
 		e.forceFiles(filesPerFlow)
 		c = l.placeFlow(&offer.flow.FlowRecord, ln, f, v, fd)
 	} else {

@@ -57,11 +57,11 @@ type flowList struct{ oldest, newest int32 }
 // serviceFlows are the flows of one service in a loop. Flows that are twoWay are evicted last: the
 // others may be a single datagram with a forged source.
 type serviceFlows struct {
-	frontend *frontend
-	count    int
-	twoWay   int         // of count
-	lists    [2]flowList // not twoWay, and twoWay
-	clients  map[[16]byte]*clientFlows
+	frontend    *frontend
+	count       int
+	twoWayCount int
+	lists       [2]flowList // not twoWay, and twoWay
+	clients     map[[16]byte]*clientFlows
 }
 
 // clientFlows are the flows of one client address.
@@ -75,9 +75,25 @@ type flows struct {
 	table    map[flowKey]int32
 	parts    []*[chunkSize]flow
 	services map[*frontend]*serviceFlows
-	twoWay   *atomic.Int64 // engine.twoWayFlows
 	spares   spareSockets
 	lastUser map[sock.FD]int32 // the slab index of the last flow with each reusable socket
+
+	engineCounts *flowCounts
+}
+
+// flowCounts counts the flows of all loops.
+type flowCounts struct {
+	all    atomic.Int64 // includes those for which resources are reserved
+	twoWay atomic.Int64
+}
+
+// notTwoWay returns how many flows are not twoWay.
+func (c *flowCounts) notTwoWay() int { return int(c.all.Load() - c.twoWay.Load()) }
+
+// countFlows adds n to the flows of f, and to those of all services.
+func (e *engine) countFlows(f *frontend, n int64) {
+	f.flowCounts.all.Add(n)
+	e.flowCounts.all.Add(n)
 }
 
 // at returns the flow at a slab index that is in use.
@@ -166,9 +182,9 @@ func (fs *flows) touch(index int32) {
 
 // countTwoWay adds n to the two-way flows of sf, of its service in all loops, and of all services.
 func (fs *flows) countTwoWay(sf *serviceFlows, n int) {
-	sf.twoWay += n
-	sf.frontend.twoWayFlows.Add(int64(n))
-	fs.twoWay.Add(int64(n))
+	sf.twoWayCount += n
+	sf.frontend.flowCounts.twoWay.Add(int64(n))
+	fs.engineCounts.twoWay.Add(int64(n))
 }
 
 // list returns the list of the service that the flow is in.

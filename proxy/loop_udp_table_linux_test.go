@@ -3,7 +3,6 @@ package proxy
 import (
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 )
 
@@ -61,7 +60,7 @@ func TestWhoLeavesForANewFlow(t *testing.T) {
 		{"who waits for an answer stays", "1234", "", "", "ab", '5', 9, "cdab"},
 		{"also of his own", "1222", "", "", "b", '2', 2, "cdab"},
 	} {
-		w := &crowdOf{flows: flows{twoWay: new(atomic.Int64)}, f: &frontend{}, waits: c.waits}
+		w := &crowdOf{flows: flows{engineCounts: &flowCounts{}}, f: &frontend{}, waits: c.waits}
 		w.come(c.clients)
 		w.talk(c.talk)
 		for _, f := range c.used {
@@ -73,7 +72,7 @@ func TestWhoLeavesForANewFlow(t *testing.T) {
 		if len(w.table) != 0 || len(w.services) != 0 {
 			t.Errorf("%s: left over: %d flows, %d crowds", c.about, len(w.table), len(w.services))
 		}
-		if all, ofService := w.twoWay.Load(), w.f.twoWayFlows.Load(); all != 0 || ofService != 0 {
+		if all, ofService := w.engineCounts.twoWay.Load(), w.f.flowCounts.twoWay.Load(); all != 0 || ofService != 0 {
 			t.Errorf("%s: %d two-way flows are still counted, %d of the service", c.about, all, ofService)
 		}
 	}

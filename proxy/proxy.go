@@ -198,6 +198,7 @@ type frontend struct {
 	lastAccepted   atomic.Pointer[listener]     // the listener that accepted last, if there are several
 	conns          atomic.Int64                 // connections, and accepts under way
 	foreign        atomic.Int64                 // of those, the ones on draining nodes
+	flowCounts     flowCounts                   // of those, the UDP flows
 	draining       atomic.Int32                 // retired listeners at which clients still wait
 	accepted       atomic.Uint64                // clients
 	noResources    atomic.Uint64                // clients sent away for lack of descriptors or memory
@@ -217,7 +218,6 @@ type frontend struct {
 	saturated  atomic.Uint64    // times that clients had to wait for a connection slot
 	fullLog    tally.LogLimiter // of warnings that they do
 
-	twoWayFlows      atomic.Int64  // in all loops, see flow.twoWay
 	evictionAsked    atomic.Bool   // a loop was asked to end a flow for another
 	droppedFull      atomic.Uint64 // datagrams dropped for lack of a slot for their flow
 	droppedFlood     atomic.Uint64 // datagrams of new clients dropped in a flood
