@@ -19,9 +19,8 @@ func TestAddressesChangeWhileTheyAreHeld(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
 	cl := l.listen(vip4, vip4b, vip6)
-	a.start("10.9.0.100/24", "fd00:9::100/64")
-	a.hold(1, time.Second)
-	a.until("held", held)
+	a.startSteady("10.9.0.100/24", "fd00:9::100/64")
+	a.holdLong(1, held)
 	cl.answersAfter(t, a, vip6, time.Now())
 
 	if w := a.ask(line{Do: "addresses", Vips: []string{"10.9.0.100/24", "192.0.2.1/24"}}); !strings.Contains(w.Err, "192.0.2.1") {

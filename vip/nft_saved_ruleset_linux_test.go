@@ -21,6 +21,10 @@ func (h *host) loadRuleset(text string) {
 // everyTable returns a draining node and a holder, which together have every kind of table.
 func everyTable(t *testing.T) (a, b *host, kept []pair) {
 	_, a, b = twoNodes(t)
+	for _, h := range []*host{a, b} {
+		// The fence is rebuilt when DAD ends. That would also undo a reload, without counting a repair.
+		eventually(t, "the fence has the link-local address", func() bool { return strings.Contains(h.run("nft", "list ruleset"), "fe80::") })
+	}
 	kept = a.serve().connectAll(drainAddrs)
 	b.forwardTo(a)
 	b.call(drainOrder{Call: "Settle", Node: a.name(), Ports: []Port{{Addr: vip4, Port: 1}, {Addr: vip6, Port: 1}}})
