@@ -65,15 +65,15 @@ func (f *fence) list() ([]ruleID, error) {
 	if err := f.dial(); err != nil {
 		return nil, err
 	}
-	if err := f.nl.SetDeadline(time.Now().Add(netlinkTimeout)); err != nil {
-		return nil, err
-	}
 	var found []ruleID
 	chains := []nftables.Chain{{Name: "answers", Table: f.arp}, {Name: "in", Table: f.inet}, {Name: "out", Table: f.inet}}
 	if f.without.forwarding == nil {
 		chains = append(chains, nftables.Chain{Name: "before_nat", Table: f.inet}, nftables.Chain{Name: "after_nat", Table: f.inet})
 	}
 	for _, c := range chains {
+		if err := f.nl.SetDeadline(time.Now().Add(netlinkTimeout)); err != nil {
+			return nil, err
+		}
 		rules, err := f.conn.GetRules(c.Table, &c)
 		if err != nil {
 			f.disconnect()
