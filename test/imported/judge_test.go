@@ -145,7 +145,7 @@ func (j *judge) excused(r request, backend string, a aspect, least level) bool {
 }
 
 var (
-	refusal = regexp.MustCompile(`^(4..|302 ` + loginPage + `)$`)
+	refusal = regexp.MustCompile(`^(4.*|302 ` + loginPage + `)$`)
 	forgery = regexp.MustCompile(`client|192\.0\.2\.9|forged`)
 )
 

@@ -25,7 +25,7 @@ type aspect string
 
 const (
 	destination    aspect = "backend"
-	status         aspect = "status" // with the Location; or closed
+	status         aspect = "status" // with the Location or the challenge; or closed
 	certificate    aspect = "certificate"
 	host           aspect = "Host"
 	path           aspect = "path"
@@ -126,7 +126,7 @@ func (r request) exchange(front string, o outcome) error {
 		return err
 	}
 	defer response.Body.Close()
-	o[status] = strings.TrimSpace(fmt.Sprint(response.StatusCode, " ", response.Header.Get("Location")))
+	o[status] = strings.TrimSpace(fmt.Sprint(response.StatusCode, " ", response.Header.Get("Location"), response.Header.Get("WWW-Authenticate")))
 	if response.StatusCode == http.StatusCreated { // only rules with a body have this status
 		body, _ := io.ReadAll(response.Body)
 		o[status] += " " + list(response.Header, "Content-Type") + " " + string(body)

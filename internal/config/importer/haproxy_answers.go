@@ -22,7 +22,7 @@ func isLine(words ...string) bool { return new(config.Draft).Add("trial", words.
 func (r *rule) readResponse(action string, args []string) bool {
 	status := cmp.Or(map[string]string{"return": "200", "tarpit": "500"}[action], "403")
 	var body, headers string
-	for ; len(args) > 1 && action != "auth"; args = args[2:] {
+	for ; len(args) > 1; args = args[2:] {
 		switch option, value := args[0], args[1]; {
 		case (option == "status" || option == "deny_status") && isLine("respond", value):
 			status = value
@@ -36,8 +36,21 @@ func (r *rule) readResponse(action string, args []string) bool {
 			r.note(missing, "`respond STATUS BODY` sends a short, fixed text: write it there, or let a server send the page")
 		}
 	}
+	if action == "tarpit" {
+		r.note(missing, "pen refuses at once: slow such clients down with `client_rate`")
+	}
 	r.answer, r.refuses = "respond "+status+body+headers, action != "return" || status >= "400"
 	return true
+}
+
+// readChallenge reads the arguments of auth. That action only asks for a password: its condition
+// checks one.
+func (r *rule) readChallenge(args []string) bool {
+	realm := r.section.name
+	if len(args) > 1 {
+		realm = args[1]
+	}
+	return r.readResponse("deny", []string{"status", "401", "hdr", "WWW-Authenticate", `Basic realm="` + realm + `"`})
 }
 
 // answer gives a service the lines of a decision's answer.

@@ -123,7 +123,7 @@ func (p *proxy) canBeBypassed(s *statement) bool {
 	})
 }
 
-var refuses = words("reject deny silent-drop tarpit block auth")
+var refuses = words("reject deny silent-drop tarpit block")
 
 // readRule returns nil for a rule that has no place in the new file.
 func (p *proxy) readRule(s *statement) *rule {
@@ -149,6 +149,8 @@ func (p *proxy) readRule(s *statement) *rule {
 		if s.arg(1) == "/" { // no other path is likely to be the application's as well
 			r.note(danger, "routes ignore the query, so requests such as /?page=2 no longer reach the servers: give the monitor its own path")
 		}
+	case action == "auth":
+		ok = r.readChallenge(args)
 	case refuses[action], action == "return":
 		ok = r.readResponse(action, args)
 	case action == "redirect":
