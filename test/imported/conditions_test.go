@@ -30,6 +30,11 @@ func (a requests) and(b requests) requests { return func(r request) bool { retur
 
 func (a requests) not() requests { return func(r request) bool { return !a(r) } }
 
+// withHost returns the requests that are in a once a rule has set their Host.
+func (a requests) withHost(name string) requests {
+	return func(r request) bool { r.host = name; return a(r) }
+}
+
 // A condition is a test of haproxy. Its sets only limit what a warning excuses: the right outcome
 // always comes from haproxy itself.
 type condition struct {

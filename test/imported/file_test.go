@@ -43,6 +43,7 @@ type backend struct {
 	servers []int    // the last byte of their addresses
 	checked bool
 	sticky  bool // by table or cookie
+	renames bool // a rule sets Host to innerHost
 	byLoad  bool // the shares depend on when connections close
 }
 
@@ -59,6 +60,9 @@ func (f *file) sometimes(n int, among ...string) string {
 }
 
 func (f *file) add(reaches requests, affects []aspect, format string, args ...any) {
+	if f.section != nil && f.section.renames {
+		reaches = reaches.or(reaches.withHost(innerHost))
+	}
 	if text := strings.Join(strings.Fields(fmt.Sprintf(format, args...)), " "); text != "" {
 		f.lines = append(f.lines, line{text, reaches, affects, f.section})
 	}
@@ -227,6 +231,8 @@ func (f *file) httpsRule() {
 	}
 }
 
+const innerHost = "inner.test"
+
 func (f *file) headerRule() {
 	c := unconditional
 	if f.oneIn(6) {
@@ -239,7 +245,8 @@ func (f *file) headerRule() {
 		value = pick(f, value, value, "%[src]", "%[dst_port]", "%[ssl_fc,iif(https,http)]", `"100%% sure"`)
 	}
 	if f.section != nil && f.oneIn(6) {
-		f.add(c.holds, []aspect{host}, "http-request set-header Host inner.test %s", c.text)
+		f.add(c.holds, []aspect{host}, "http-request set-header Host %s %s", innerHost, c.text)
+		f.section.renames = true
 		return
 	}
 	if f.section != nil && affected == requestHeader {
