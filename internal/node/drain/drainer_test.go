@@ -225,6 +225,7 @@ func draining(t *testing.T, test func(t *testing.T, w *world, a, b, c *node)) {
 		a.accept(client(1, 80))
 		w.move(t, a, b, func() {})
 		time.Sleep(time.Second)
+		synctest.Wait() // a renewal is due at this instant, too
 		test(t, w, a, b, c)
 	})
 }
@@ -438,6 +439,16 @@ func TestDrainEndsAfterAFailover(t *testing.T) {
 		if !time.Now().Before(locked(w, func() time.Time { return a.allowed })) {
 			t.Error("the resets were sent without a grant")
 		}
+	})
+}
+
+func TestRequestToTheDeadHolderDelaysTheEndByOneTimeout(t *testing.T) {
+	draining(t, func(t *testing.T, w *world, a, b, c *node) {
+		w.do(func() { b.cutOff = true })
+		time.Sleep(beat / 4)
+		w.do(func() { w.holder = c })
+		time.Sleep(beat)
+		a.wasReset(t)
 	})
 }
 
