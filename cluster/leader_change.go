@@ -71,8 +71,10 @@ func (w *leaderWatch) run(ctx context.Context, c *raftCore) {
 	})
 	c.raft.RegisterObserver(watch)
 	defer c.raft.DeregisterObserver(watch)
+	// Watchers do not poll, so the lease's channel is replaced only just before they are woken.
+	lease := c.elector.WatchLease()
+	w.core.changed.Send()
 	for {
-		lease := c.elector.WatchLease()
 		w.update(c)
 		w.self.clearRemoval(c)
 		select {
@@ -81,6 +83,7 @@ func (w *leaderWatch) run(ctx context.Context, c *raftCore) {
 		case <-news:
 			w.core.changed.Send()
 		case <-lease:
+			lease = c.elector.WatchLease()
 			w.core.changed.Send()
 			c.peers.pushReport() // whether the lease is valid is in the report
 		case <-time.After(ticks.Until(reportInterval)):

@@ -112,20 +112,27 @@ func (f *Fallback) setHolding(h cluster.HoldBasis) {
 func (f *Fallback) Run(ctx context.Context) {
 	again := time.NewTimer(0)
 	defer again.Stop()
-	for {
-		changed := f.termLeases.Changed()
+	for changed := f.relayChange(); ; {
 		again.Reset(f.evaluate(time.Now()))
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
-			f.mu.Lock()
-			f.notify()
-			f.mu.Unlock()
+			changed = f.relayChange()
 		case <-f.wakeup:
 		case <-again.C:
 		}
 	}
+}
+
+// relayChange wakes those who wait on Changed, and returns the channel for the cluster's next
+// change. They do not poll, so the caller must keep that channel until it is closed.
+func (f *Fallback) relayChange() <-chan struct{} {
+	next := f.termLeases.Changed()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.notify()
+	return next
 }
 
 // Changed is closed when the cluster's lease or the grant changes.

@@ -143,6 +143,21 @@ func leaseOf(term uint64, d time.Duration) cluster.Lease {
 
 const held = "serve\nholder 5\nwant hold true answer true"
 
+func TestALeaseThatCoincidesWithAnEvaluationIsTaken(t *testing.T) {
+	for range 20 { // select chooses at random between the two
+		alongside(t, func(p *two, f *Fallback) {
+			synctest.Wait()
+			elect := sync.OnceFunc(func() { p.set(leaseOf(5, time.Second)); f.wakeup.Send() })
+			f.Drained = func() bool { elect(); return false }
+			f.wakeup.Send()
+			synctest.Wait()
+			if got := p.lines(); got != held {
+				t.Fatalf("got %q, want %q", got, held)
+			}
+		})
+	}
+}
+
 func TestAHolderGoesOnWithoutAQuorumAndWithOneAgain(t *testing.T) {
 	alongside(t, func(p *two, f *Fallback) {
 		p.set(leaseOf(5, time.Second))

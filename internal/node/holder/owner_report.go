@@ -142,7 +142,7 @@ func (o *Owner) report(ctx context.Context) {
 	var guardConns []cluster.ReleaseConn
 	heard := map[cluster.ID]time.Time{}
 	for {
-		changed := o.node.Changed()
+		changed, announced := o.node.Changed(), o.announcer.Changed()
 		if o.HasAddresses() {
 			members := o.node.Status().Members
 			o.reportAddresses(members)
@@ -172,7 +172,7 @@ func (o *Owner) report(ctx context.Context) {
 		case <-time.After(ticks.Until(reportEvery)):
 		case <-changed:
 		case <-o.changed:
-		case <-o.announcer.Changed():
+		case <-announced:
 		}
 	}
 }
