@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"pen/internal/config"
+	"pen/state"
 )
 
 const (
@@ -18,39 +19,72 @@ const (
 // isLine reports whether pen takes the words as a line of a service.
 func isLine(words ...string) bool { return new(config.Draft).Add("trial", words...) == nil }
 
+// answerOptions are those of return and of the actions that refuse, with the number of their values.
+var answerOptions = map[string]int{
+	"status": 1, "deny_status": 1, "content-type": 1, "hdr": 2, "realm": 1,
+	"string": 1, "lf-string": 1, "file": 1, "lf-file": 1, "errorfile": 1, "errorfiles": 1,
+}
+
+// splitCondition returns the arguments of an action, and the words from `if` or `unless` on.
+func splitCondition(action string, words []string) (args, condition []string) {
+	for i := 0; i < len(words); i++ {
+		if words[i] == "if" || words[i] == "unless" {
+			return words[:i], words[i:]
+		}
+		if refuses[action] || action == "return" {
+			i += answerOptions[words[i]]
+		}
+	}
+	return words, nil
+}
+
 // readResponse reads the arguments of return, and of the actions that refuse.
 func (r *rule) readResponse(action string, args []string) bool {
-	status := cmp.Or(map[string]string{"return": "200", "tarpit": "500"}[action], "403")
-	var body, headers string
-	for ; len(args) > 1; args = args[2:] {
-		switch option, value := args[0], args[1]; {
+	status := cmp.Or(map[string]string{"return": "200", "auth": "401", "tarpit": "500"}[action], "403")
+	body, realm := "", r.section.name
+	for ; len(args) > 0 && len(args) > answerOptions[args[0]]; args = args[1+answerOptions[args[0]]:] {
+		switch option, value := args[0], args[answerOptions[args[0]]]; {
 		case (option == "status" || option == "deny_status") && isLine("respond", value):
 			status = value
+		case option == "realm":
+			realm = value
 		case option == "content-type":
-			headers += "\nheader response set Content-Type " + strings.Join(strings.Fields(value), " ")
-		case option == "hdr" && len(args) > 2 && !strings.ContainsAny(value+args[2], "%$\n"):
-			headers, args = headers+"\nheader response add "+value+" "+args[2], args[1:]
+			r.addHeader(state.HeaderSet, "Content-Type", value)
+		case option == "hdr" && strings.Contains(value, "%"):
+			r.note(missing, "the response lacks its computed header "+args[1]+": add it with `header`")
+		case option == "hdr":
+			r.addHeader(state.HeaderAdd, args[1], value)
 		case (option == "string" || option == "lf-string" && !strings.Contains(value, "%")) && isLine("respond", status, escapeText(value)):
 			body = " " + escapeText(value)
-		default:
+		case option != "default-errorfiles":
 			r.note(missing, "`respond STATUS BODY` sends a short, fixed text: write it there, or let a server send the page")
 		}
 	}
-	if action == "tarpit" {
+	switch action {
+	case "auth": // it only asks for a password; its condition checks one
+		r.addHeader(state.HeaderSet, "WWW-Authenticate", `Basic realm="`+realm+`"`)
+	case "tarpit":
 		r.note(missing, "pen refuses at once: slow such clients down with `client_rate`")
 	}
-	r.answer, r.refuses = "respond "+status+body+headers, action != "return" || status >= "400"
+	r.answer, r.refuses = "respond "+status+body, action != "return" || status >= "400"
+	for _, h := range r.headers {
+		r.answer += "\n" + h.String()
+	}
 	return true
 }
 
-// readChallenge reads the arguments of auth. That action only asks for a password: its condition
-// checks one.
-func (r *rule) readChallenge(args []string) bool {
-	realm := r.section.name
-	if len(args) > 1 {
-		realm = args[1]
+// addHeader gives the rule's answer a header with a literal value.
+func (r *rule) addHeader(action state.HeaderAction, name, value string) {
+	spaced := strings.Join(strings.Fields(value), " ")
+	if spaced != strings.TrimSpace(value) {
+		r.note(missing, oneSpace)
 	}
-	return r.readResponse("deny", []string{"status", "401", "hdr", "WWW-Authenticate", `Basic realm="` + realm + `"`})
+	h := state.HeaderRule{Response: true, Action: action, Name: name, Value: strings.ReplaceAll(spaced, "$", "$$")}
+	if err := h.Check(); err != nil {
+		r.note(missing, "the response lacks its header "+name+": "+err.Error())
+		return
+	}
+	r.headers = append(r.headers, headerRule{HeaderRule: h})
 }
 
 // answer gives a service the lines of a decision's answer.

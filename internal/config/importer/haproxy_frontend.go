@@ -225,7 +225,9 @@ func (f *frontend) withRoutes(s *service, l *listener, routes []plannedRoute) {
 		if f.reads && r.back != nil {
 			_, option := f.forwardFor(r.back, l.scheme())
 			asked, unasked = cmp.Or(asked, option), unasked || option == nil
-			h.routedHeaders(f.proxy, r.back)
+		}
+		if f.reads {
+			h.routedHeaders(f.proxy, r.decision)
 		}
 	}
 	if s.forwardIfNone(asked); asked != nil && unasked {

@@ -82,6 +82,8 @@ func (p *proxy) oldHeader(s *statement) {
 // hasCertificate matches the tests that $client_cert makes by itself.
 var hasCertificate = regexp.MustCompile(`^if( \{ (ssl_fc|ssl_c_used( 1)?|ssl_fc_has_crt|ssl_c_verify 0|ssl_c_der -m found) \})+$`)
 
+const oneSpace = "each run of white space in the value becomes one space"
+
 // header keeps a rule for `header`.
 func (p *proxy) header(s *statement, action state.HeaderAction, name, value, condition string) {
 	r := headerRule{from: s, section: p}
@@ -94,7 +96,7 @@ func (p *proxy) header(s *statement, action state.HeaderAction, name, value, con
 	}
 	spaced := strings.Join(strings.Fields(value), " ")
 	if spaced != strings.TrimSpace(value) {
-		p.note(missing, s.at, s.subject(3), "each run of white space in the value becomes one space")
+		p.note(missing, s.at, s.subject(3), oneSpace)
 	}
 	value = variables.Replace(spaced)
 	r.Value, r.clients = strings.ReplaceAll(value, "\x00", "%"), p.tlsCondition(condition)
@@ -246,11 +248,15 @@ func (h *haproxy) valueDifferences(front *proxy, from *statement, rule state.Hea
 }
 
 // routedHeaders reports rules of a frontend that apply in another order behind a route.
-func (h *haproxy) routedHeaders(front, back *proxy) {
+func (h *haproxy) routedHeaders(front *proxy, d decision) {
+	behind := d.by.headers
+	if back := cmp.Or(d.back, d.headers); back != nil && back != front {
+		behind = slices.Concat(behind, back.headers)
+	}
 	for _, r := range front.headers {
 		clashes := func(other headerRule) bool { return other.Header() == r.Header() }
-		if r.Response && back != front && slices.ContainsFunc(back.headers, clashes) {
-			h.notes.add(missing, r.from.at, r.from.subject(3), "a backend has a rule for this header too, which pen applies last and haproxy first: remove one of them")
+		if r.Response && (d.back != nil || r.isAfterResponse()) && slices.ContainsFunc(behind, clashes) {
+			h.notes.add(missing, r.from.at, r.from.subject(3), "a backend or a response has a rule for this header too, which pen applies last and haproxy first: remove one of them")
 		}
 	}
 }

@@ -18,7 +18,7 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 		{"added anew", "http-request add-header A b; http-request del-header A; http-request add-header A b", []string{"remove A\nheader request add A b\n", "!warning"}},
 		{
 			"added on both sides of a route", "http-response add-header A front; use_backend b if { path /b }; backend b; server s 10.0.0.2:80; http-response add-header A back",
-			[]string{"6: warning: http-response add-header A: a backend has"},
+			[]string{"6: warning: http-response add-header A: a backend or a response has"},
 		},
 		{"header with a condition", "http-request set-header X-A b if { path /c }", []string{"header request remove X-A\n", "warning: http-request set-header X-A: `header` has no conditions"}},
 		{"header by a pattern", "http-request del-header X- -m beg", []string{"!header request", "danger: http-request del-header"}},

@@ -36,9 +36,10 @@ type rule struct {
 	stage   stage
 	when    predicate
 
-	accepts bool   // it ends its stage
-	refuses bool   // it has an answer that keeps the client out
-	answer  string // the lines of pen that give it
+	accepts bool         // it ends its stage
+	refuses bool         // it has an answer that keeps the client out
+	answer  string       // the lines of pen that give it
+	headers []headerRule // that are among those lines
 	slash   *slashRedirect
 	strip   *strip
 	to      *proxy
@@ -123,7 +124,7 @@ func (p *proxy) canBeBypassed(s *statement) bool {
 	})
 }
 
-var refuses = words("reject deny silent-drop tarpit block")
+var refuses = words("reject deny silent-drop tarpit block auth")
 
 // readRule returns nil for a rule that has no place in the new file.
 func (p *proxy) readRule(s *statement) *rule {
@@ -133,11 +134,8 @@ func (p *proxy) readRule(s *statement) *rule {
 		r.note(needless, "haproxy ignores this without `mode http`")
 		return nil
 	}
-	action, args := s.arg(first), s.args(first+1)
-	var condition []string
-	if i := slices.IndexFunc(args, func(w string) bool { return w == "if" || w == "unless" }); i >= 0 {
-		args, condition = args[:i], args[i:]
-	}
+	action := s.arg(first)
+	args, condition := splitCondition(action, s.args(first+1))
 	ok := false
 	switch {
 	case action == "accept", action == "allow":
@@ -149,8 +147,6 @@ func (p *proxy) readRule(s *statement) *rule {
 		if s.arg(1) == "/" { // no other path is likely to be the application's as well
 			r.note(danger, "routes ignore the query, so requests such as /?page=2 no longer reach the servers: give the monitor its own path")
 		}
-	case action == "auth":
-		ok = r.readChallenge(args)
 	case refuses[action], action == "return":
 		ok = r.readResponse(action, args)
 	case action == "redirect":
