@@ -447,6 +447,9 @@ func (f *Fallback) addrClaimed(e cluster.Evidence, s AnnouncerState, net vip.Pro
 func (f *Fallback) act(now time.Time, l cluster.Lease, e cluster.Evidence, d cluster.Decision, newest uint64) {
 	switch {
 	case d.Act == cluster.ActKeep && withoutQuorum(f.holding):
+		if !time.Now().Before(f.grant.Until) {
+			f.notify() // the grant has lapsed during a stall, and the Holder may have ended its term
+		}
 		lasts := max(f.grantTime, f.grant.Until.Sub(now)) // the kernel may have the longer time already
 		f.confirmed, f.holdTime, f.grant.Until = now, d.HoldTime, now.Add(min(lasts, d.HoldTime))
 	case d.Act == cluster.ActKeep && l.Valid:

@@ -158,6 +158,21 @@ func TestALeaseThatCoincidesWithAnEvaluationIsTaken(t *testing.T) {
 	}
 }
 
+func TestAGrantThatIsRenewedAfterItLapsedIsTakenAgain(t *testing.T) {
+	alongside(t, func(p *two, f *Fallback) {
+		p.set(leaseOf(5, time.Second))
+		time.Sleep(5 * time.Second)
+		synctest.Wait()
+		stall := sync.OnceFunc(func() { time.Sleep(2*beat + checkNoQuorum) })
+		f.Drained = func() bool { stall(); return false }
+		f.wakeup.Send()
+		time.Sleep(time.Second)
+		if granted, holds := f.Lease().Valid, f.State().Held; !granted || !holds {
+			t.Errorf("granted %t and holds %t, want both", granted, holds)
+		}
+	})
+}
+
 func TestAHolderGoesOnWithoutAQuorumAndWithOneAgain(t *testing.T) {
 	alongside(t, func(p *two, f *Fallback) {
 		p.set(leaseOf(5, time.Second))
