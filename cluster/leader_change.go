@@ -55,7 +55,7 @@ type leaderWatch struct {
 	log        *slog.Logger
 
 	record  guarded[leaders]
-	newTerm wait.Signal // sent when this node begins to lead a term
+	newTerm wait.Signal // sent while this node leads a term in which it has not caught up
 }
 
 // run records leader changes, and signals changes of raft's state and of the lease to local
@@ -195,6 +195,9 @@ func (w *leaderWatch) update(c *raftCore) {
 	})
 	if begun {
 		c.peers.pushReport()
+	}
+	// Not only when begun: leader and term are read apart, so a term may be recorded before it is won.
+	if m.To == c.id && w.record.load().own.Applied == 0 {
 		w.newTerm.Send()
 	}
 	if !news {
