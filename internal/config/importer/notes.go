@@ -150,6 +150,7 @@ func (o *note) String() string {
 	if rest := lineRanges(o.at[1:]); rest != "" {
 		text += " (also " + rest + ")"
 	}
+	text = strings.ReplaceAll(text, "\n", `\n`) // a word of the source may have one; Error escapes the rest
 	return (&config.Error{Pos: o.at[0], What: o.severity.String() + ": " + text}).Error()
 }
 
