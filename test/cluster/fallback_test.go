@@ -132,7 +132,9 @@ func TestPair(t *testing.T) {
 			s.restart(t)
 			s.well(t)
 			s.awaitStatus(t, s.holder(t), rig.Patience, "HOLDER(quorum)", "quorum, 2 of 2 alive")
-			all := time.Now().Add(1100 * time.Millisecond)
+			// Every client needs a turn after the gap, which may have only just begun: a node that has
+			// lost its lease counts as the holder while it waits to regain it.
+			all := time.Now().Add(gapLimit + 1100*time.Millisecond)
 			time.Sleep(time.Until(all))
 			if f.comes {
 				s.keeps(t, new)
