@@ -77,15 +77,6 @@ type loadedCert struct {
 	stamps []files.Stamp
 	leaf   []byte            // nil: a service with acme has no ssl_certificate, and this has only its client CAs
 	trust  [sha256.Size]byte // see bundle
-	keys   atomic.Uint64     // version of the ticket keys it has
-}
-
-// withTicketKeys returns the configuration, with the present keys of session tickets.
-func (l *loadedCert) withTicketKeys(ring *Tickets) *tls.Config {
-	if keys := ring.now.Load(); keys != nil && l.keys.Swap(keys.version) != keys.version {
-		l.config.SetSessionTicketKeys(keys.keys)
-	}
-	return l.config
 }
 
 // listed returns the certificates of ssl_certificate as they were read last, or nil. t may be nil.

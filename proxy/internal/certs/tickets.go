@@ -1,33 +1,56 @@
 package certs
 
 import (
+	"crypto/tls"
+	"slices"
 	"sync/atomic"
 
 	"pen/state"
 )
 
-// Tickets holds the session ticket keys for all services. While there are none, as in the zero
-// value, each certificate uses its own keys, which no other node knows.
-type Tickets struct{ now atomic.Pointer[ticketKeys] }
+// Tickets encrypts and decrypts the session tickets of all services. Until the state has a key, as
+// in the zero value, it uses local keys, which no other node knows.
+type Tickets struct {
+	local  tls.Config // only for its ticket keys, which package tls creates and rotates
+	shared atomic.Pointer[sharedKeys]
+}
 
-type ticketKeys struct {
-	version uint64     // differs from that of other keys; never 0
-	keys    [][32]byte // the first encrypts
+// sharedKeys are the ticket keys of the state.
+type sharedKeys struct {
+	keys   [][32]byte // the first encrypts
+	config tls.Config // only to use them
 }
 
 // Set takes over the keys of the state, and reports whether there is a new one.
 func (r *Tickets) Set(all []state.TicketKey) bool {
-	if len(all) == 0 {
-		return false
-	}
-	version := uint64(all[0].Since)
-	if now := r.now.Load(); now != nil && now.version == version {
-		return false
-	}
-	k := &ticketKeys{version: version}
+	var keys [][32]byte
 	for _, t := range all {
-		k.keys = append(k.keys, t.Key)
+		keys = append(keys, t.Key)
 	}
-	r.now.Store(k)
+	if now := r.shared.Load(); len(keys) == 0 || now != nil && slices.Equal(now.keys, keys) {
+		return false
+	}
+	next := &sharedKeys{keys: keys}
+	next.config.SetSessionTicketKeys(keys)
+	r.shared.Store(next)
 	return true
+}
+
+func (r *Tickets) encrypt(cs tls.ConnectionState, ss *tls.SessionState) ([]byte, error) {
+	if shared := r.shared.Load(); shared != nil {
+		return shared.config.EncryptTicket(cs, ss)
+	}
+	return r.local.EncryptTicket(cs, ss)
+}
+
+// decrypt returns the session in a ticket, or nil if no key fits. The local keys count as the
+// predecessor of the state's first key, and expire when the state would have dropped that.
+func (r *Tickets) decrypt(ticket []byte, cs tls.ConnectionState) (*tls.SessionState, error) {
+	if shared := r.shared.Load(); shared != nil {
+		ss, err := shared.config.DecryptTicket(ticket, cs)
+		if ss != nil || err != nil || len(shared.keys) == state.MaxTickets {
+			return ss, err
+		}
+	}
+	return r.local.DecryptTicket(ticket, cs)
 }

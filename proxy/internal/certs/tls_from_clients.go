@@ -40,12 +40,13 @@ func (t *Store) newLoadedCert(b *bundle, name string) *loadedCert {
 	}
 	// A ticket is valid only for the service, server name and client CAs that it was issued under.
 	scope := sha256.Sum256(fmt.Appendf(nil, "pen ticket %q %q %d %x", t.service, name, t.set.Client, b.trust))
+	keys := t.keys // a certificate may outlive its store
 	cfg.WrapSession = func(cs tls.ConnectionState, ss *tls.SessionState) ([]byte, error) {
 		ss.Extra = append(ss.Extra, scope[:])
-		return cfg.EncryptTicket(cs, ss)
+		return keys.encrypt(cs, ss)
 	}
 	cfg.UnwrapSession = func(identity []byte, cs tls.ConnectionState) (*tls.SessionState, error) {
-		ss, err := cfg.DecryptTicket(identity, cs)
+		ss, err := keys.decrypt(identity, cs)
 		if err != nil || ss == nil || !slices.ContainsFunc(ss.Extra, func(b []byte) bool { return string(b) == string(scope[:]) }) {
 			return nil, err
 		}
