@@ -59,7 +59,7 @@ func (r *replica) hasApplied(c *raftCore, index uint64) bool {
 func (w *leaderWatch) catchUpLoop(ctx context.Context, c *raftCore) {
 	for again := time.After(0); ; {
 		select {
-		case <-w.newTerm:
+		case <-w.catchUpDue:
 		case <-again:
 		case <-ctx.Done():
 			return

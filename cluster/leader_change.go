@@ -54,8 +54,8 @@ type leaderWatch struct {
 	name       string // this node's
 	log        *slog.Logger
 
-	record  guarded[leaders]
-	newTerm wait.Signal // sent while this node leads a term in which it has not caught up
+	record     guarded[leaders]
+	catchUpDue wait.Signal // sent while this node leads a term in which it has not caught up
 }
 
 // run records leader changes, and signals changes of raft's state and of the lease to local
@@ -198,7 +198,7 @@ func (w *leaderWatch) update(c *raftCore) {
 	}
 	// Not only when begun: leader and term are read apart, so a term may be recorded before it is won.
 	if m.To == c.id && w.record.load().own.Applied == 0 {
-		w.newTerm.Send()
+		w.catchUpDue.Send()
 	}
 	if !news {
 		return

@@ -135,7 +135,7 @@ func (n *Node) buildParts() {
 	n.Self.status.store(ownStatus{fitness: Fitness{Text: "not ready yet"}})
 	n.leaders = &leaderWatch{
 		core: core, self: n.Self, peers: n.peers, replica: n.replica, generation: n.generation,
-		timeout: n.timeout, name: name, log: n.log, newTerm: wait.NewSignal(),
+		timeout: n.timeout, name: name, log: n.log, catchUpDue: wait.NewSignal(),
 	}
 	n.members = &memberChanger{
 		core: core, self: n.Self, peers: n.peers, peerList: list, timeout: n.timeout, removal: &n.removal,
