@@ -310,9 +310,9 @@ func TestAnotherNodesFailureIsConfirmedOnce(t *testing.T) {
 		}
 		w.visits("10.0.0.3", "C")
 		w.goes(2 * retryInterval)
+		w.tried()
 		w.UnconfirmMarks() // the clients went away and came back
 		w.retrier.wakeUp()
-		w.tried()
 		w.goes(retryTick)
 		if got := w.tried()[1]; got != 1 {
 			t.Errorf("tried %d times when the clients came, want once", got)
