@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"pen/internal/base/wait"
@@ -51,6 +52,9 @@ func (p *Proxy) Configure(view *state.View) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	before := *p.frontends.Load()
+	if redirectsClients(before, view) {
+		defer p.engine.freeze(callTimeout)()
+	}
 	after := make(map[string]*frontend, len(view.Services))
 	all := p.listeners()
 	if err := p.geoip.SetFile(view.Global.GeoIPDB); err != nil {
@@ -110,6 +114,20 @@ func (p *Proxy) Configure(view *state.View) error {
 	p.engine.enforceBans(p.acls.Bans)
 	p.engine.resetOnRemoved(wereVirtual)
 	return errors.Join(errs...)
+}
+
+// redirectsClients reports whether view removes one of these services, or changes its port or its
+// routes. Half of such a change could lead a client to a service that has just lost its servers.
+func redirectsClients(fronts map[string]*frontend, view *state.View) bool {
+	kept := 0
+	for _, sv := range view.Services {
+		if f := fronts[sv.Name]; f != nil && f.id == sv.ID {
+			if old := f.backend.Spec(); old.Listen == sv.Listen && maps.Equal(old.Routes, sv.Routes) {
+				kept++
+			}
+		}
+	}
+	return kept < len(fronts)
 }
 
 // frontendFor returns the frontend for sv with its new settings. It reuses f if that is the same

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pen/internal/base/wait"
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/sock"
 	"pen/state"
@@ -75,6 +76,9 @@ type loop struct {
 	ended  bool // post is refused
 	stop   bool
 
+	thawed    <-chan struct{} // closed when the freeze ends; nil: not frozen
+	hasPosted wait.Signal     // wakes a frozen loop, which does not poll
+
 	done chan struct{} // closed when the loop has ended
 }
 
@@ -102,7 +106,7 @@ func newLoop(e *engine, index int) (*loop, error) {
 		return nil, fmt.Errorf("make an event loop: %w", err)
 	}
 	l := &loop{
-		engine: e, index: index, poller: poller, done: make(chan struct{}),
+		engine: e, index: index, poller: poller, hasPosted: wait.NewSignal(), done: make(chan struct{}),
 		events: make([]sock.Event, maxEvents), buf: make([]byte, bufferSize),
 	}
 	l.flows.engineCounts = &e.flowCounts
@@ -137,6 +141,7 @@ func (l *loop) run() (err error) {
 	defer close(l.done)
 	for !l.stop && err == nil {
 		err = l.runOnce()
+		l.awaitThaw()
 	}
 	l.flushAll()
 	l.mu.Lock()

@@ -15,6 +15,7 @@ func (l *loop) post(f func(*loop)) bool {
 	l.posted = append(l.posted, f)
 	if len(l.posted) == 1 {
 		l.poller.Wake()
+		l.hasPosted.Send()
 	}
 	return true
 }
