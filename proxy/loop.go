@@ -75,9 +75,7 @@ type loop struct {
 	posted []func(*loop)
 	ended  bool // post is refused
 	stop   bool
-
-	thawed    <-chan struct{} // closed when the freeze ends; nil: not frozen
-	hasPosted wait.Signal     // wakes a frozen loop, which does not poll
+	freeze freezeState
 
 	done chan struct{} // closed when the loop has ended
 }
@@ -106,9 +104,10 @@ func newLoop(e *engine, index int) (*loop, error) {
 		return nil, fmt.Errorf("make an event loop: %w", err)
 	}
 	l := &loop{
-		engine: e, index: index, poller: poller, hasPosted: wait.NewSignal(), done: make(chan struct{}),
+		engine: e, index: index, poller: poller, done: make(chan struct{}),
 		events: make([]sock.Event, maxEvents), buf: make([]byte, bufferSize),
 	}
+	l.freeze.hasPosted = wait.NewSignal()
 	l.flows.engineCounts = &e.flowCounts
 	l.conns.free, l.queued = noConn, map[int32]*backend.Waiter{}
 	l.hellos, l.handshakes = map[int32]awaitedHello{}, map[int32]*handshake{}

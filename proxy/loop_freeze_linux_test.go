@@ -2,7 +2,9 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -17,23 +19,21 @@ func TestNoClientMeetsHalfOfAChange(t *testing.T) {
 	t.Run("port", func(t *testing.T) {
 		s, at := newTestProxy(t, Options{Loops: 2}), refusing(t)
 		s.listen(at)
-		s.moveServerUnderLoad(t, func(from, to string) []state.Op {
+		s.moveServerUnderLoad(t, "http", func(from, to string) []state.Op {
 			return []state.Op{
 				state.Set{Service: from, Option: state.OptListen, Value: state.Bind(state.Listen{})},
 				state.Set{Service: to, Option: state.OptListen, Value: state.Bind(listenOn(at))},
 			}
 		})
 	})
-	t.Run("route", func(t *testing.T) {
-		newWeb(t, Options{Loops: 2}).moveServerUnderLoad(t, func(_, to string) []state.Op {
-			return []state.Op{state.SetRoute{Pattern: "*/x", To: to}}
-		})
-	})
+	route := func(_, to string) []state.Op { return []state.Op{state.SetRoute{Pattern: "a.test", To: to}} }
+	t.Run("HTTP route", func(t *testing.T) { newWeb(t, Options{Loops: 2}).moveServerUnderLoad(t, "http", route) })
+	t.Run("TLS route", func(t *testing.T) { newSafe(t, Options{Loops: 2}).moveServerUnderLoad(t, "https", route) })
 }
 
 // moveServerUnderLoad moves the only server to another service and back, together with the
 // operations that redirect returns. No request may fail meanwhile.
-func (s *testProxy) moveServerUnderLoad(t *testing.T, redirect func(from, to string) []state.Op) {
+func (s *testProxy) moveServerUnderLoad(t *testing.T, scheme string, redirect func(from, to string) []state.Op) {
 	at := webServer(t, func(http.ResponseWriter, *http.Request) {})[0]
 	s.server(0, at, nil)
 	for i := range 50 { // these make a change take longer
@@ -41,7 +41,11 @@ func (s *testProxy) moveServerUnderLoad(t *testing.T, redirect func(from, to str
 	}
 	s.apply(state.AddService{Service: "other"})
 
-	url, client := "http://"+s.Address("")+"/x", &http.Client{Timeout: hangs, Transport: &http.Transport{DisableKeepAlives: true}}
+	entry := s.Address("")
+	client := &http.Client{Timeout: hangs, Transport: &http.Transport{
+		DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
+		DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", entry) },
+	}}
 	var sent atomic.Int64
 	var clients sync.WaitGroup
 	defer clients.Wait()
@@ -50,7 +54,7 @@ func (s *testProxy) moveServerUnderLoad(t *testing.T, redirect func(from, to str
 	for range 8 {
 		clients.Go(func() {
 			for ; ctx.Err() == nil; sent.Add(1) {
-				if r, err := client.Get(url); err != nil {
+				if r, err := client.Get(scheme + "://a.test/"); err != nil {
 					t.Error(err)
 				} else if r.Body.Close(); r.StatusCode != http.StatusOK {
 					t.Errorf("status %d, want 200", r.StatusCode)

@@ -15,7 +15,7 @@ func (l *loop) post(f func(*loop)) bool {
 	l.posted = append(l.posted, f)
 	if len(l.posted) == 1 {
 		l.poller.Wake()
-		l.hasPosted.Send()
+		l.freeze.hasPosted.Send()
 	}
 	return true
 }
@@ -36,7 +36,7 @@ func (l *loop) runPosted() {
 func (l *loop) posterFor(c *conn) func(do func(*conn)) {
 	index, gen := c.index, c.half[clientSide].gen
 	return func(do func(*conn)) {
-		l.post(func(l *loop) {
+		l.postEvent(func(l *loop) {
 			if c := l.conns.at(index); c.half[clientSide].gen == gen {
 				do(c)
 			}
