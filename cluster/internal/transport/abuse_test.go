@@ -46,6 +46,25 @@ func attack(ctx context.Context, wg *sync.WaitGroup, to netip.AddrPort, from str
 	return &made
 }
 
+// pacer returns a function to call after each hostile connect. It waits while too many of them are
+// still to be refused. A flood that shares its processors with m would otherwise fill the kernel's
+// backlog, and a peer's wait behind that measures only the machine.
+func pacer(ctx context.Context, m *Mux) func() {
+	const ahead = 256
+	var connects atomic.Uint64
+	refused := func() (n uint64) {
+		for _, count := range m.RefusedTotal() {
+			n += count
+		}
+		return n
+	}
+	return func() {
+		for n := connects.Add(1); n > refused()+handshakesMax+ahead && ctx.Err() == nil; {
+			time.Sleep(time.Millisecond)
+		}
+	}
+}
+
 func heap() uint64 {
 	runtime.GC()
 	var m runtime.MemStats
@@ -77,6 +96,7 @@ func TestAbuseHurtsNobody(t *testing.T) {
 	hello := clientHello(t, a.identities[0].label)
 	quick := func(c net.Conn) { c.SetWriteDeadline(time.Now().Add(10 * time.Millisecond)) }
 	var made []*atomic.Int64
+	pace := pacer(ctx, a.Mux)
 	for i, do := range []func(net.Conn){
 		func(net.Conn) {}, // raw, silent
 		func(c net.Conn) { quick(c); _, _ = c.Write(garbage) },
@@ -86,7 +106,7 @@ func TestAbuseHurtsNobody(t *testing.T) {
 		func(c net.Conn) { quick(c); _, _ = c.Write(append([]byte{0x16, 3, 1, 0x3f, 0xff}, garbage[:16383]...)) }, // a record of full length
 		func(c net.Conn) { c.Close() },
 	} {
-		made = append(made, attack(ctx, &wg, a.Addr(), netip.AddrFrom4([4]byte{127, 0, 78, byte(i + 1)}).String(), 700, do))
+		made = append(made, attack(ctx, &wg, a.Addr(), netip.AddrFrom4([4]byte{127, 0, 78, byte(i + 1)}).String(), 700, func(c net.Conn) { do(c); pace() }))
 	}
 	var worst time.Duration
 	var most uint64
