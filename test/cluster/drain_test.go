@@ -264,6 +264,10 @@ func TestDrainAfterSIGTERM(t *testing.T) {
 		a := s.holder(t)
 		set, count := s.openStreams(lab.VIP)
 		s.Pen(a).Signal(syscall.SIGTERM)
+		// The status says "draining" even before the addresses move; the log only afterwards.
+		if !rig.Eventually(rig.Patience, func() bool { return strings.Contains(s.Pen(a).Log(), "draining connections=") }) {
+			t.Fatal("the drain does not begin")
+		}
 		s.awaitDrain(a, count)
 		s.intact("while the node stops", set)
 		if got := s.holder(t); got == a {
