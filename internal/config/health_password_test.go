@@ -51,13 +51,14 @@ func TestOnlyThisNodesFileNamesAPasswordFile(t *testing.T) {
 func TestWriteDoesNotWidenThePasswordsUse(t *testing.T) {
 	plan := planned(t, withPassword)
 	for change, saved := range map[string]bool{
-		"server 1 address 10.0.0.9 port 6379":                          false,
-		"server 0 port 7000":                                           false,
-		"server 0 health_port 7000":                                    false,
-		"health_port 7000":                                             false,
-		"health postgres":                                              false,
-		"server 0 weight 5\nhealth redis":                              true,
-		"server 0 address 0.0.0.0":                                     true,
+		"server 1 address 10.0.0.9 port 6379": false,
+		"server 0 port 7000":                  false,
+		"server 0 health_port 7000":           false,
+		"health_port 7000":                    false,
+		"health postgres":                     false,
+		"server 0 weight 5\nhealth redis":     true,
+		"server 0 address 0.0.0.0":            true,
+
 		"no health_password_file\nserver 1 address 10.0.0.9 port 6379": true,
 	} {
 		changed, err := included(t, plan, change+"\n")

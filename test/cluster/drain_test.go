@@ -265,9 +265,7 @@ func TestDrainAfterSIGTERM(t *testing.T) {
 		set, count := s.openStreams(lab.VIP)
 		s.Pen(a).Signal(syscall.SIGTERM)
 		// The status says "draining" even before the addresses move; the log only afterwards.
-		if !rig.Eventually(rig.Patience, func() bool { return strings.Contains(s.Pen(a).Log(), "draining connections=") }) {
-			t.Fatal("the drain does not begin")
-		}
+		s.awaitLog(a, "draining connections=")
 		s.awaitDrain(a, count)
 		s.intact("while the node stops", set)
 		if got := s.holder(t); got == a {
