@@ -19,6 +19,7 @@ var errNotMember = errors.New("this node is not part of a cluster yet")
 type proposal struct {
 	node           *Node
 	bytes          []byte
+	onlyVisits     bool
 	mayBeCommitted bool // an earlier attempt may have reached the log
 	last           error
 }
@@ -31,6 +32,10 @@ func (p *proposal) try(ctx context.Context) (forwardedResult, bool) {
 		return forwardedResult{}, false
 	}
 	addr, id := c.raft.LeaderWithID()
+	if p.onlyVisits && c.hasResigned() { // its last clients; any other change would rest on an outdated state
+		successor, _ := c.leader()
+		id = raft.ServerID(successor)
+	}
 	var r forwardedResult
 	switch {
 	case id == "":

@@ -91,7 +91,7 @@ func (n *Node) Propose(ctx context.Context, c state.Command) (state.Result, erro
 	yield.IfLong(len(b))
 	ctx, cancel := context.WithTimeout(ctx, n.commitTimeout())
 	defer cancel()
-	p := proposal{node: n, bytes: b, last: ErrNoLeader}
+	p := proposal{node: n, bytes: b, onlyVisits: !once, last: ErrNoLeader}
 	for {
 		// Stale nodes may still form a majority among themselves, but whatever they committed would
 		// be lost when they are wiped.
@@ -101,6 +101,9 @@ func (n *Node) Propose(ctx context.Context, c state.Command) (state.Result, erro
 		}
 		r, done := p.try(ctx)
 		if done {
+			if !once && n.diskStuck() {
+				cancel() // it cannot apply these visits, and waiting would hold up the next ones
+			}
 			return n.awaitApplied(ctx, r)
 		}
 		if p.mayBeCommitted && !once {
@@ -123,6 +126,11 @@ func (n *Node) Propose(ctx context.Context, c state.Command) (state.Result, erro
 		e.Err = userError{e.Err.Error() + " (interrupted)", errors.Join(e.Err, context.Canceled)}
 	}
 	return state.Result{}, e
+}
+
+func (n *Node) diskStuck() bool {
+	c := n.core.Load()
+	return c != nil && c.elector.DiskStuck()
 }
 
 // commitTimeout is proposeTimeout, plus the time for the syncs of slow disks.

@@ -3,6 +3,8 @@ package affinity
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -22,6 +24,7 @@ const (
 	batchPauseBusy = 60 * time.Millisecond  // the pause after a large batch
 	batchGather    = 2 * time.Millisecond   // wait for more clients after an idle period
 	batchRetry     = 200 * time.Millisecond // longest backoff: unsaved clients are lost if this node dies
+	batchRepeat    = 2 * time.Second        // see awaitNews
 	batchTimeout   = 10 * time.Second       // for a proposal
 	lastTimeout    = time.Second            // for the final flush when Run ends
 
@@ -34,6 +37,9 @@ func (at *Table) Run(ctx context.Context) {
 	for pause := batchPause; ; {
 		begun := time.Now()
 		switch n, err := at.flushBatch(ctx); {
+		case errors.Is(err, errBehind):
+			at.awaitNews(ctx)
+			pause = batchRetry
 		case err != nil:
 			pause = min(2*pause, batchRetry)
 		case n == 0:
@@ -51,6 +57,19 @@ func (at *Table) Run(ctx context.Context) {
 		}
 		at.flushRemaining(ctx)
 		return
+	}
+}
+
+// errBehind means that the cluster has saved a batch, but this node has not applied it, as with a stuck
+// disk. The batch stays in the overlay, since the table here lacks its clients.
+var errBehind = errors.New("the other nodes have the clients")
+
+// awaitNews delays the repetition of a batch that the cluster has, until there is more to say.
+func (at *Table) awaitNews(ctx context.Context) {
+	select {
+	case <-at.wake:
+	case <-time.After(batchRepeat):
+	case <-ctx.Done():
 	}
 }
 
@@ -134,6 +153,9 @@ func (at *Table) flushBatch(ctx context.Context) (int, error) {
 		at.deferredDue.Store(true)
 		if ctx.Err() == nil {
 			at.logFailure(err)
+		}
+		if r.Index != 0 {
+			err = fmt.Errorf("%w: %w", errBehind, err)
 		}
 		return size, err
 	}
