@@ -133,6 +133,9 @@ const (
 // runTerm is one term of holding the addresses. It returns the term in which that ended, and
 // whether a drain has begun.
 func (v *Holder) runTerm(ctx context.Context, term uint64) (last uint64, drains bool) {
+	if !v.suspensions.superseded.IsZero() { // only a late drain sorts out what may outlast another holder
+		v.abandon(whySuperseded)
+	}
 	if v.BeforeServe != nil {
 		v.BeforeServe(term)
 	}

@@ -131,3 +131,23 @@ func TestNodeThatWaitsToRejoinDoesNotAskBack(t *testing.T) {
 		})
 	})
 }
+
+func TestNodeThatHoldsBeforeItHasRejoinedKeepsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		v := w.holder()
+		v.Drain = lateDrain{notedDrain{w}, time.Now().Add(rejoinTime)}
+		got := play(t, w, v, func() {
+			w.set(stands(3))
+			time.Sleep(beat)
+			w.set(cluster.Lease{})
+			w.lead(4)
+			time.Sleep(rejoinTime / 2)
+			w.set(stands(5))
+			time.Sleep(beat)
+		})
+		if want := "standby, clear true\nserve\nholder 5"; !strings.Contains(got, want) {
+			t.Errorf("got:\n%s\n\nwant it to contain:\n%s", got, want)
+		}
+	})
+}
