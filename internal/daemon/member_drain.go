@@ -25,6 +25,7 @@ func (m *member) newDrainer(announcer holder.Announcer, managementPorts func() [
 		Role:             func() holder.Role { return m.owner.Role() },
 		Suspended:        func() bool { return m.owner.Suspended() },
 		Unfit:            func() error { return errors.Join(m.owner.Unfit(), m.trackFailure()) },
+		Applied:          func() uint64 { return m.node.View().Index },
 		CloseBanned:      m.closeBanned,
 		Limit:            func() time.Duration { return m.node.View().Global.TransferDrainTime() },
 		HeartbeatTimeout: func() time.Duration { return m.local.Load().Timing() },

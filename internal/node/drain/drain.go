@@ -37,6 +37,8 @@ type Config struct {
 	Suspended func() bool
 	// Unfit returns why this node's connections should be reset rather than kept.
 	Unfit func() error
+	// Applied returns the number of commands that this node's state has applied.
+	Applied func() uint64
 	// CloseBanned closes the connections of the clients that are banned by now.
 	CloseBanned func()
 	// Limit returns how long a drain may last; 0: there is none.

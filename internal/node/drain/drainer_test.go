@@ -59,6 +59,8 @@ type node struct {
 	cutOff    bool
 	exited    bool
 	suspended bool
+	applied   uint64
+	bansAsOf  uint64 // applied at the last CloseBanned
 }
 
 func newWorld(t testing.TB) *world { return newWorldWith(t, beat) }
@@ -73,7 +75,8 @@ func newWorldWith(t testing.TB, heartbeat time.Duration) *world {
 			Cluster: func() cluster.NodeStatus { return cluster.NodeStatus{Members: w.members()} }, Unfit: func() error { return nil },
 			Limit: func() time.Duration { return 2 * time.Minute }, HeartbeatTimeout: func() time.Duration { return heartbeat },
 			Suspended:       func() bool { return locked(w, func() bool { return n.suspended }) },
-			CloseBanned:     func() {},
+			Applied:         func() uint64 { return locked(w, func() uint64 { return n.applied }) },
+			CloseBanned:     func() { w.do(func() { n.bansAsOf = n.applied }) },
 			ManagementPorts: func() []uint16 { return []uint16{9100} },
 		})
 		w.do(func() { w.nodes = append(w.nodes, n) })
@@ -369,6 +372,25 @@ func TestDrainOutlastsAShortSilenceOnly(t *testing.T) {
 		time.Sleep(cluster.MaxSuspension)
 		a.wasReset(t)
 	})
+}
+
+func TestStalledDrainAppliesBansBeforeItContinues(t *testing.T) {
+	for name, reached := range map[string]uint64{"it catches up": 7, "its disk has stalled": 0} {
+		draining(t, func(t *testing.T, w *world, a, b, _ *node) {
+			sends := func() bool { return locked(w, func() bool { return a.allowed.After(time.Now()) }) }
+			w.do(func() { a.cutOff, b.applied = true, 7 })
+			time.Sleep(time.Second)
+			w.do(func() { a.cutOff = false })
+			if time.Sleep(2 * beat); sends() {
+				t.Errorf("%s: it sends before it has the holder's state", name)
+			}
+			w.do(func() { a.applied = reached })
+			time.Sleep(2 * time.Second)
+			if got := locked(w, func() uint64 { return a.bansAsOf }); !sends() || got != reached {
+				t.Errorf("%s: sends: %t, with the bans of index %d; want true and %d", name, sends(), got, reached)
+			}
+		})
+	}
 }
 
 func TestDrainOutlastsASuspensionOfTheHolder(t *testing.T) {

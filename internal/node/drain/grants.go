@@ -18,8 +18,9 @@ var (
 // asked for, so a reply that is late or was stuck in a frozen process gives nothing.
 type grants struct {
 	*Config
-	holder cluster.ID // gave the last one
-	until  time.Time  // when that ends
+	holder  cluster.ID // gave the last one
+	until   time.Time  // when that ends
+	applied uint64     // what the holder had applied by then
 }
 
 // first asks until there is a grant or ctx ends. A busy successor may lose its new lease for a moment.
@@ -45,6 +46,9 @@ func (g *grants) run(ctx context.Context, allow func(until time.Time), lost func
 		case ctx.Err() != nil:
 			return
 		case err == nil:
+			if time.Since(answered) > g.grantTime() {
+				g.catchUp(ctx)
+			}
 			answered = time.Now()
 			allow(g.until)
 		case errors.Is(err, errNotForwarded):
@@ -57,6 +61,15 @@ func (g *grants) run(ctx context.Context, allow func(until time.Time), lost func
 			return
 		}
 	}
+}
+
+// catchUp applies the bans from a time without a grant, before the connections continue. The wait is
+// short, because a node with a stalled disk never catches up.
+func (g *grants) catchUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, g.silenceLimit()/4)
+	defer cancel()
+	_ = wait.Until(ctx, g.grantTime()/20, func() bool { return g.Applied() >= g.applied })
+	g.CloseBanned()
 }
 
 // renew asks for a grant. During a further move the new leader does not hold the addresses yet, and
@@ -78,7 +91,7 @@ func (g *grants) askFor(ctx context.Context, holder cluster.ID) error {
 	if err != nil {
 		return err
 	}
-	g.holder, g.until = holder, asked.Add(g.grantTime())
+	g.holder, g.until, g.applied = holder, asked.Add(g.grantTime()), r.Applied
 	if !r.Forwards {
 		return errNotForwarded
 	}

@@ -42,6 +42,8 @@ type reply struct {
 	// Forwards says that the holder forwards the asker's packets. If not, the grant serves only to
 	// reset its connections.
 	Forwards bool `json:"forwards,omitempty"`
+	// Applied is the holder's Config.Applied. 1.4.0 leaves it out.
+	Applied uint64 `json:"applied,omitempty"`
 }
 
 var errNoSegment = errors.New("the addresses are not announced by ARP, so the nodes may share no segment")
@@ -78,6 +80,7 @@ func (d *Drainer) Answer(from cluster.ID, b []byte) ([]byte, error) {
 		err = d.forwarder.check(q.Check)
 	default:
 		r.Forwards, err = d.forwarder.grant(from)
+		r.Applied = d.cfg.Applied()
 	}
 	if err != nil {
 		return nil, err
