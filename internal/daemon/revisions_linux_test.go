@@ -102,6 +102,7 @@ func (w *world) tryRevisions() {
 		w.revises("apply -", first, r.reason, r.wayOut)
 		return
 	}
+	w.replies("facts", `"kind":"no_revision"`)
 	id := w.nodes[0].state.View().Service("").ID
 	w.revises("apply - check", first, "+ a.pem\n", "nothing was done")
 	w.revises("apply -", first, "+ ssl_certificate stored:a.pem\n", "revision 1\n")
@@ -109,6 +110,11 @@ func (w *world) tryRevisions() {
 	w.revises("replace -", oneFile(0, "a.pem", "garbage"), "error: ", "stored:a.pem")
 	w.revises("replace -", oneFile(0, "c.pem", "garbage"), "error: ", "revisions files")
 	w.revises("replace -", oneFile(0, "a.pem", rig.Certificate(w.t)), "~ a.pem\n", "revision 2\n")
+	w.replies("events", ": replace made revision 2: ~ a.pem\n")
+	w.replies("facts", `"revision":{"number":2,`, `"command":"replace"`)
+	if w.situation != single {
+		w.replies("cluster log 1", ": revision 2: ~ a.pem\n")
+	}
 	edited := w.ask("revisions show") + "timeout 9\n"
 	w.revises("edit -", oneFile(1, "site.conf", edited), "error: ", "the current one is 2")
 	w.revises("edit -", oneFile(2, "site.conf", edited+"debug 1\n"), "error: site.conf:6", "each node's own file")
@@ -137,6 +143,7 @@ func (w *world) tryRevisions() {
 	w.replies("reload", "error: ", "listen is a shared setting", "penctl apply")
 	w.writeFile() // an outdated copy
 	w.replies("reload", "warning: the shared settings come from revision 5")
+	w.replies("facts", `"kind":"file_ignored"`)
 	w.restart(0)
 	w.replies("timeout", "9")
 	w.revises("revisions drop", noUpload, "- timeout 9\n", "- ssl_certificate stored:a.pem\n")

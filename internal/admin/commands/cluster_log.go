@@ -17,12 +17,12 @@ func (h *Handler) changes(_ context.Context, r request) error {
 	if v.Level() < 2 {
 		return replyError(r.w, fmt.Errorf("changes are not kept yet: %s", h.levelText()))
 	}
-	all := v.Changes()
+	all := h.changeLog(v)
 	if n, err := strconv.Atoi(r.arg(0)); err == nil && n < len(all) {
 		all = all[len(all)-n:]
 	}
-	for i := range all {
-		fmt.Fprintln(r.w, h.changeText(&all[i]))
+	for _, line := range all {
+		fmt.Fprintln(r.w, line)
 	}
 	if len(all) == 0 {
 		fmt.Fprintln(r.w, "no change since they are kept")

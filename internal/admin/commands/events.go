@@ -52,7 +52,7 @@ func (h *Handler) events(ctx context.Context, r request) error {
 // refusals are missing.
 func (h *Handler) Events(ctx context.Context) (all []facts.Event, silent []string) {
 	ofNodes, silent := h.kind.nodeEvents(ctx)
-	all = slices.Concat(h.transitions.list(), h.settingEvents(), ofNodes)
+	all = slices.Concat(h.transitions.list(), h.revisionEvents(), h.settingEvents(), ofNodes)
 	for i := range all {
 		all[i].Time = all[i].Time.Local()            // other nodes may be in another zone
 		all[i].Text = textfmt.Printable(all[i].Text) // a reason may quote a server

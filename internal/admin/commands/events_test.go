@@ -72,6 +72,7 @@ func TestWhatANodeReplaysAtItsStartIsNoEvent(t *testing.T) {
 
 func TestAuthorsInOneWord(t *testing.T) {
 	for by, want := range map[string]string{
+		"rollback 3 keep, control ann at n1":  "ann@n1",
 		"leader 10.0.0.11":                    "leader@10.0.0.11",
 		"control 10.0.0.7:40000 at 10.0.0.11": "10.0.0.7@10.0.0.11",
 	} {

@@ -99,7 +99,7 @@ func (h *Handler) ownFacts() (*facts.Node, *clusterStatus) {
 		}
 	}
 	c := h.kind.addClusterFacts(n)
-	n.FiguresOf = n.Name
+	n.FiguresOf, n.Revision = n.Name, revisionFacts(h.State.View().Revision())
 	return n, c
 }
 

@@ -33,6 +33,7 @@ func (h *Handler) CollectMetrics(ctx context.Context, set *metrics.Set) {
 	h.upkeepMetrics(set)
 	status, _ := h.factsWithAllProblems(ctx)
 	problemMetrics(set, status)
+	revisionMetrics(set, status.Revision)
 	h.processFigures(set.Sink("pen_"))
 	h.kind.addClusterMetrics(set)
 }

@@ -91,6 +91,7 @@ func (h *Handler) nodeProblems(c *clusterStatus) (all []facts.Problem) {
 			all = append(all, f)
 		}
 	}
+	all = append(all, h.sourceProblems()...)
 	if h.Discoverer != nil {
 		all = append(all, discoveryProblems(h.Discoverer.Troubles())...)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"pen/internal/base/textfmt"
 	"pen/internal/config"
+	"pen/internal/node/revision"
 	"pen/proxy"
 	"pen/state"
 )
@@ -147,6 +148,7 @@ func (l *serverLines) condition(i int) string {
 // shortBy shortens the author of a change to one word: root@10.0.0.11, 10.0.0.7.
 func shortBy(by string) string {
 	_, by = cutRestore(by)
+	_, by = revision.Origin(by)
 	who, node, _ := strings.Cut(strings.TrimPrefix(by, "control "), " at ")
 	if f := strings.Fields(who); len(f) > 2 && f[0] == "unix" && f[1] == "uid" {
 		who = "uid" + f[2]

@@ -20,7 +20,20 @@ type Node struct {
 	Cluster   *Cluster  `json:"cluster,omitempty"` // nil: a standalone node
 	Problems  []Problem `json:"problems"`          // the worst first
 	Services  []Service `json:"services"`
+
+	Revision *Revision `json:"revision,omitempty"` // nil: there is none
 }
+
+// Revision is the current version of the configuration that the cluster keeps.
+type Revision struct {
+	Number  int       `json:"number"`
+	Time    time.Time `json:"time"`
+	By      string    `json:"by"`      // as in an Event
+	Command string    `json:"command"` // apply, edit, replace, rollback or restore
+}
+
+// EventRevision is the kind of the Event that each revision has.
+const EventRevision = "revision"
 
 // Cluster is how the cluster looks from a node.
 type Cluster struct {

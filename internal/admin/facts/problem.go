@@ -57,6 +57,8 @@ const (
 	NodeDown       Kind = "node_down"
 	NodeIneligible Kind = "node_ineligible"
 	FileDiffers    Kind = "file"
+	FileIgnored    Kind = "file_ignored"
+	NoRevision     Kind = "no_revision"
 	NotReplicated  Kind = "not_replicated"
 	ForcedChanges  Kind = "forced_changes"
 	AddressKept    Kind = "address_kept"

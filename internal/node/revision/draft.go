@@ -64,7 +64,7 @@ func (k *Keeper) Draft(v *state.View, r Request) (d *Draft, err error) {
 			return nil, fmt.Errorf("the revision uses no file %q: give NAME=FILE, with a name from penctl revisions files", name)
 		}
 	}
-	if d.NewText = d.Files.Main != d.current.Main || !maps.EqualFunc(d.Files.Texts, d.current.Texts, bytes.Equal); !d.NewText {
+	if d.NewText = !sameText(d.Files, d.current); !d.NewText {
 		d.Files.Pages, d.Files.Passwords = d.current.Pages, d.current.Passwords
 	}
 	return d, nil
@@ -120,8 +120,14 @@ func (d *Draft) SetUses(plan *config.Plan) error {
 }
 
 // Changes returns a line for each file that the draft adds (+), removes (-) or changes (~).
-func (d *Draft) Changes() []string {
-	return append(changes(d.current.Texts, d.Files.Texts), changes(d.current.Data, d.Files.Data)...)
+func (d *Draft) Changes() []string { return changedFiles(d.current, d.Files) }
+
+func sameText(a, b *state.Files) bool {
+	return a.Main == b.Main && maps.EqualFunc(a.Texts, b.Texts, bytes.Equal)
+}
+
+func changedFiles(from, to *state.Files) []string {
+	return append(changes(from.Texts, to.Texts), changes(from.Data, to.Data)...)
 }
 
 func changes(from, to map[string][]byte) (lines []string) {

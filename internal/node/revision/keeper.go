@@ -14,6 +14,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"pen/internal/base/textfmt"
@@ -30,6 +31,8 @@ type Keys interface {
 // A Keeper encrypts and decrypts revisions. It is safe for concurrent use.
 type Keeper struct {
 	Keys Keys
+
+	history atomic.Pointer[[]Summary] // the last result of History
 
 	mu     sync.Mutex // guards opened
 	opened []opened   // the most recently used first

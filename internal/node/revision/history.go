@@ -1,0 +1,59 @@
+package revision
+
+import (
+	"slices"
+	"strings"
+
+	"pen/state"
+)
+
+// Origin splits the author of a change into the command that added or dropped a revision, without
+// its arguments, and the requester. For any other change, command is empty.
+func Origin(by string) (command, requester string) {
+	line, requester, found := strings.Cut(by, ", ")
+	command, _, _ = strings.Cut(line, " ")
+	if found && (line == "restore" || slices.Contains([]string{"apply", "edit", "replace", "rollback", "revisions"}, command)) {
+		return command, requester
+	}
+	return "", by
+}
+
+// A Summary says how a revision differs from the one before it.
+type Summary struct {
+	state.Revision
+	Changes []string // as those of a Draft; empty if one of the two is gone or cannot be read
+	NewText bool
+}
+
+// History returns a summary of each revision of v, oldest first. The caller must not modify it.
+func (k *Keeper) History(v *state.View) []Summary {
+	all := v.Revisions()
+	if len(all) == 0 {
+		return nil
+	}
+	if known := k.history.Load(); known != nil && (*known)[len(*known)-1].ID == v.Revision().ID {
+		return *known
+	}
+	var before *state.Files
+	if all[0].Number == 1 {
+		before = &state.Files{}
+	}
+	history := make([]Summary, len(all))
+	for i, r := range all {
+		files := k.peek(r)
+		if history[i].Revision = r; before != nil && files != nil {
+			history[i].Changes, history[i].NewText = changedFiles(before, files), !sameText(before, files)
+		}
+		before = files
+	}
+	k.history.Store(&history)
+	return history
+}
+
+// peek returns the files of a revision, or nil. Unlike Open, it displaces none that are in use.
+func (k *Keeper) peek(r state.Revision) (files *state.Files) {
+	if k.decrypt(r, &files) != nil {
+		return nil
+	}
+	return files
+}
