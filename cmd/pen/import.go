@@ -30,7 +30,7 @@ func writeImport(line *config.CommandLine) (notes *importer.Notes, err error) {
 	for i := range line.Statements {
 		line.Statements[i].Set(&given)
 	}
-	o := importer.Options{Peers: given.Peers}
+	o := importer.Options{Peers: given.Peers, Stored: given.StoredConfig}
 	o.Own, _ = self.Addresses() // without them the notes say which node is assumed
 	if line.Output != "" {
 		if o.Dir, err = filepath.Abs(line.Output); err != nil {

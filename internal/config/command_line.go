@@ -125,11 +125,14 @@ func (a *arguments) imports() {
 		return
 	}
 	a.Import, a.words = append(a.Import, a.words...), nil
+	foreign := func(s Statement) bool { return s.Keyword.Name != "peers" && s.Keyword.Name != "stored_config" }
 	switch {
 	case len(a.Import) > 2:
 		a.usageError("--import", "takes one file or two: haproxy.cfg keepalived.conf")
-	case slices.ContainsFunc(a.Statements, func(s Statement) bool { return s.Keyword.Name != "peers" }) || a.Local.File != "" || a.Local.Instance != "" || a.Check:
-		a.usageError("--import", "takes no other option than --peers and --output; without the latter it writes the file to standard output: pen --import haproxy.cfg > pen.conf")
+	case slices.ContainsFunc(a.Statements, foreign) || a.Local.File != "" || a.Local.Instance != "" || a.Check:
+		a.usageError("--import", "takes no other option than --peers, --stored-config and --output; without the last it writes the file to standard output: pen --import haproxy.cfg > pen.conf")
+	case a.Output == "" && slices.ContainsFunc(a.Statements, func(s Statement) bool { return s.Keyword.Name == "stored_config" && !s.No }):
+		a.usageError("--import", "writes two files with --stored-config: name their directory with --output DIR")
 	}
 }
 

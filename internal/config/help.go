@@ -125,7 +125,7 @@ func Usage() string {
 	b.WriteString(`usage: pen [option ...] [[HOST:]PORT|PATH] [SERVER ...]
        pen --check [--offline] [--json] [option ...] ...
        pen --init [option ...] [[HOST:]PORT|PATH] [SERVER ...]
-       pen --import FILE [FILE] [--peers LIST] [--output DIR]
+       pen --import FILE [FILE] [--peers LIST] [--output DIR [--stored-config]]
 
 A SERVER is HOST[:PORT[:SOFT[:HARD[:WEIGHT[:PRIO]]]]], with IPv6 addresses in
 brackets, or the path of a Unix socket.

@@ -20,10 +20,10 @@ import (
 	"pen/state"
 )
 
-const keyName = config.DefaultClusterKey
-
-// siteName is the file for `penctl apply`, beside the node's own.
-const siteName = "site.conf"
+const (
+	keyName  = config.DefaultClusterKey
+	siteName = instance.SiteFile
+)
 
 // Config is what Run needs.
 type Config struct {

@@ -21,6 +21,9 @@ type Options struct {
 	// set of addresses that moves independently, and the scripts that they name. Without it there
 	// is a single file, which has the scripts in comments.
 	Dir string
+	// Stored puts the shared settings of each configuration into a file for `penctl apply`. It
+	// needs Dir.
+	Stored bool
 
 	lookup     func(string) (string, bool) // the variables that haproxy would find; nil: this process's
 	scriptUser string                      // see defaultScriptUser
@@ -150,5 +153,15 @@ func (j *importJob) files(index int) []File {
 	w.setup(to)
 	w.verify()
 	file.Text = w.draft.withDangers(j.notes.dangers).text()
+	if j.Stored {
+		return append(w.scripts, file.split()...)
+	}
 	return append(w.scripts, file)
+}
+
+// split divides a configuration into the node's own file and that for `penctl apply`.
+func (f File) split() []File {
+	own, shared := config.SplitShared(string(f.Text) + "stored_config\n")
+	f.Text = []byte(own)
+	return []File{f, {Path: filepath.Join(filepath.Dir(f.Path), host.SiteFile), Text: []byte(shared)}}
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -94,7 +95,24 @@ func TestSamples(t *testing.T) {
 			golden(t, filepath.Join(dir, "pen.conf"), file)
 			golden(t, filepath.Join(dir, "notes.txt"), notes)
 			checked(t, file)
+			checkSplit(t, file)
 		})
+	}
+}
+
+// checkSplit verifies that the two files for stored_config have all lines, each in its place.
+func checkSplit(t *testing.T, whole string) {
+	t.Helper()
+	files := File{Text: []byte(whole)}.split()
+	words := func(text string) []string { return slices.Sorted(strings.FieldsSeq(text)) }
+	if d := cmp.Diff(words(whole+"stored_config"), words(string(files[0].Text)+string(files[1].Text))); d != "" {
+		t.Errorf("split: got + want -\n%s", d)
+	}
+	for i, foreign := range []config.Kind{config.KindReplicated, config.KindLocal} {
+		statements, err := config.ParseReader("split", bytes.NewReader(unresolved.ReplaceAll(files[i].Text, nil)))
+		if err != nil || slices.ContainsFunc(statements, func(s config.Statement) bool { return s.Keyword.Kind == foreign }) {
+			t.Errorf("got %v, or a line of the other file, in\n%s", err, files[i].Text)
+		}
 	}
 }
 

@@ -9,6 +9,9 @@ import (
 	"strings"
 )
 
+// SiteFile is the usual name of the file for `penctl apply`, beside the node's own.
+const SiteFile = "site.conf"
+
 // ConfigDir holds the default instance's file, and a directory for each other instance.
 const ConfigDir = "/etc/pen"
 
