@@ -20,13 +20,17 @@ func TestREADMELinksToEveryPage(t *testing.T) {
 func TestClusterExamplesHaveDrainTimeout(t *testing.T) {
 	check := func(file, text string) {
 		has := func(keyword string) bool { return strings.Contains("\n"+text, "\n"+keyword+" ") }
-		if has("peers") && has("vip") && !has("announce") && !has("drain_timeout") {
+		if has("peers") && has("vip") && !has("announce") && !strings.Contains(text, "drain_timeout ") {
 			t.Errorf("%s: this example lacks drain_timeout:\n%s", file, text)
 		}
 	}
 	for _, page := range pagesAndManuals(t) {
-		for _, b := range blocks(read(t, page)) {
-			check(page, b.text)
+		parts, head := sections(read(t, page)), ""
+		if page == "recipes.md" { // its head has the pen.conf of all
+			head, parts = parts[0], parts[1:]
+		}
+		for _, text := range parts {
+			check(page, head+text)
 		}
 	}
 	for _, file := range projectFiles(t, ".conf") {

@@ -10,25 +10,25 @@ import (
 
 // TestImportedExampleIsWhatComesOut translates the files of the page about moving.
 func TestImportedExampleIsWhatComesOut(t *testing.T) {
-	dir, example := t.TempDir(), map[string]string{}
+	dir, example := t.TempDir(), map[string][]string{}
 	for _, b := range blocks(read(t, "migration.md")) {
-		if example[b.kind] == "" {
-			example[b.kind] = b.text
-		}
+		example[b.kind] = append(example[b.kind], b.text)
 	}
 	var names []string
 	for _, kind := range []string{"haproxy", "keepalived"} {
 		name := filepath.Join(dir, kind)
-		if err := os.WriteFile(name, []byte(example[kind]), 0o600); err != nil {
+		if err := os.WriteFile(name, []byte(example[kind][0]), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		names = append(names, name)
 	}
-	files, _, err := importer.Import(importer.Options{}, names...)
+	files, _, err := importer.Import(importer.Options{Dir: dir, Stored: true}, names...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := string(files[0].Text); got != example["pen"] {
-		t.Errorf("got\n%s\nbut the page has\n%s", got, example["pen"])
+	for i, want := range example["pen"][:2] {
+		if got := string(files[i].Text); got != want {
+			t.Errorf("got\n%s\nbut the page has\n%s", got, want)
+		}
 	}
 }

@@ -95,15 +95,20 @@ func twoActiveNodes(t *testing.T, s *site) {
 	commands := strings.Split(strings.TrimSpace(strings.ReplaceAll(first(t, "(?ms)^```sh\n(.*?)^```$", section), "\\\n", "")), "\n")
 	files := regexp.MustCompile("(?ms)^```pen\n(.*?)^```$").FindAllSubmatch(section, -1)
 	names := []string{"a", "b"}
+	var applies []string
 	for i, name := range names {
 		printed := regexp.MustCompile(`(?m)^  (.*)$`).FindAllStringSubmatch(a.inside(a.withState(commands[i])), -1)
-		if len(printed) != 4 || printed[0][1] != "systemctl enable --now pen@"+name || printed[3][1] != "penctl -i "+name+" cluster" {
+		if len(printed) != 5 || printed[0][1] != "systemctl enable --now pen@"+name || printed[4][1] != "penctl -i "+name+" cluster" {
 			t.Fatalf("%s prints %q", commands[i], printed)
 		}
 		a.inside(printed[1][1] + " && " + printed[2][1])
 		if got := b.inside("grep -v ^# /etc/pen/" + name + "/pen.conf"); got != string(files[i][1]) {
 			t.Errorf("%s writes\n%s\nbut the recipe has\n%s", commands[i], got, files[i][1])
 		}
+		if got := a.inside("cat /etc/pen/" + name + "/site.conf"); got != string(files[2][1]) {
+			t.Errorf("%s writes\n%s\nbut the recipe has\n%s", commands[i], got, files[2][1])
+		}
+		applies = append(applies, printed[3][1])
 	}
 	startBoth := func(m *machine) {
 		for _, name := range names {
@@ -120,6 +125,7 @@ func twoActiveNodes(t *testing.T, s *site) {
 	for _, m := range s.nodes {
 		startBoth(m)
 	}
+	a.inside(strings.Join(applies, " && "))
 	atRest()
 	for _, name := range names {
 		if out := b.inside(b.withState("pen --check --instance " + name + " && penctl -i " + name + " vip")); !strings.HasPrefix(out, map[string]string{"a": "10.0.0.10/24", "b": "10.0.0.20/24"}[name]) {

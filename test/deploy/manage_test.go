@@ -57,7 +57,7 @@ func TestEveryCommandIsTried(t *testing.T) {
 		tests = append(tests, text...)
 	}
 	for _, line := range strings.Split(strings.Join(blocks(t, manual(t), "sh"), ""), "\n") {
-		if strings.HasPrefix(line, "pen") && !strings.Contains(string(tests), line+"\"") {
+		if line = strings.TrimSuffix(line, " &&"); strings.HasPrefix(line, "pen") && !strings.Contains(string(tests), line+"\"") {
 			t.Errorf("%q is tried by nothing", line)
 		}
 	}
@@ -65,7 +65,7 @@ func TestEveryCommandIsTried(t *testing.T) {
 		name := strings.TrimPrefix(file[1], "deploy/")
 		_, err := os.Stat(filepath.Join(files, name))
 		_, sample := os.Stat(filepath.Join(files, "examples", name))
-		if err != nil && sample != nil && name != "pen.conf" && !strings.HasPrefix(name, "etc/") {
+		if err != nil && sample != nil && name != "pen.conf" && name != "site.conf" && !strings.HasPrefix(name, "etc/") {
 			t.Error(err)
 		}
 	}
@@ -347,8 +347,9 @@ func TestComingFromKeepalivedAndHaproxy(t *testing.T) {
 		before = append(before, m.startPair()...)
 	}
 	s.answers(address, "web")
-	const translate = "pen --import /etc/haproxy/haproxy.cfg /etc/keepalived/keepalived.conf > /etc/pen/pen.conf"
+	const translate = "pen --import /etc/haproxy/haproxy.cfg /etc/keepalived/keepalived.conf --stored-config --output /etc/pen"
 	for _, m := range s.nodes {
+		must(t, os.Remove(m.at("etc/pen.conf")))
 		line := strings.NewReplacer("/etc/haproxy/haproxy.cfg", m.at("haproxy.conf"), "/etc/keepalived/keepalived.conf", m.at("keepalived.conf"), "/etc/pen", m.at("etc")).Replace(translate)
 		if out, err := m.Run(t.Context(), "sh", "-c", "PATH="+s.bin+":$PATH; "+line+" || [ $? = 1 ]"); err != nil { // 1: it warns
 			t.Errorf("%s: %v\n%s", translate, err, out)
@@ -361,7 +362,13 @@ func TestComingFromKeepalivedAndHaproxy(t *testing.T) {
 		}
 	}
 	s.startAll()
+	a := s.nodes[0]
+	a.types("penctl apply /etc/pen/site.conf")
 	s.answers(address, "web")
+
+	// The text that upgrading.md saves is the one that was applied.
+	a.types("penctl revisions show > /etc/pen/site.conf")
+	a.says("no difference", "apply", a.at("etc/site.conf"))
 }
 
 // startPair starts what was there before.
@@ -389,6 +396,7 @@ func TestComingFromPen(t *testing.T) {
 	if err != nil {
 		t.Errorf("classic: %s, %v", out, err)
 	}
-	must(t, os.WriteFile(m.at("etc/pen.conf"), []byte(blocks(t, migration(t), "pen")[1]), 0o644))
+	must(t, os.WriteFile(m.at("etc/pen.conf"), []byte(blocks(t, migration(t), "pen")[2]), 0o644))
 	s.checked(m)
+	m.types("pen --check --offline -F " + rig.WriteFile(t, m.Dir, "site.conf", blocks(t, migration(t), "pen")[3]))
 }

@@ -22,10 +22,23 @@ import (
 // docsPage is the text of a page in docs.
 func docsPage(t testing.TB, page string) []byte { return file(t, "../docs/"+page) }
 
-// recipe is the file below a heading of recipes.md.
-func recipe(t testing.TB, heading string) string {
+// recipe returns the pen.conf and the site.conf of a section of recipes.md. Lines for the former
+// are added to the file at the head of the page, unless they are a whole file.
+func recipe(t testing.TB, heading string) (own, shared string) {
 	t.Helper()
-	return first(t, "(?ms)^## "+regexp.QuoteMeta(heading)+"$.*?^```pen\n(.*?)^```$", docsPage(t, "recipes.md"))
+	page := docsPage(t, "recipes.md")
+	own = blocks(t, string(page), "pen")[0]
+	for _, text := range blocks(t, first(t, "(?ms)^## "+regexp.QuoteMeta(heading)+"$(.*?)(?:^## |\\z)", page), "pen") {
+		switch {
+		case strings.Contains(text, "drain_timeout "):
+			shared = text
+		case strings.Contains(text, "stored_config"):
+			own = text
+		default:
+			own += text
+		}
+	}
+	return own, shared
 }
 
 func TestEveryRecipeHasATest(t *testing.T) {
@@ -56,7 +69,9 @@ func needPrograms(t *testing.T, programs ...string) {
 func newRecipeSite(t *testing.T, heading string, programs ...string) *site {
 	t.Helper()
 	needPrograms(t, programs...)
-	s := newSiteWith(t, 3, recipe(t, heading), readUnit(t, "pen.service"))
+	own, shared := recipe(t, heading)
+	s := newSiteWith(t, 3, own, readUnit(t, "pen.service"))
+	rig.WriteFile(t, s.nodes[0].at("etc"), "site.conf", shared)
 	for _, m := range s.nodes { // Linux's default; --check warns of a listener within the lab's range
 		_, err := m.Run(t.Context(), "sh", "-c", "echo 32768 60999 >/proc/sys/net/ipv4/ip_local_port_range")
 		must(t, err)
@@ -64,22 +79,42 @@ func newRecipeSite(t *testing.T, heading string, programs ...string) *site {
 	return s
 }
 
-// startWithoutWarnings is startAll for a file about which --check has nothing to say.
+// startWithoutWarnings starts all nodes and applies site.conf. Neither file may cause a warning.
 func (s *site) startWithoutWarnings() {
 	s.t.Helper()
 	if out := s.checked(s.nodes[0]); out != "" {
 		s.t.Errorf("--check says %s", out)
 	}
 	s.startAll()
+	s.applyWithoutWarnings()
+	if !rig.Eventually(patience, s.isAtRest) {
+		s.t.Fatal("not all nodes are eligible with the revision")
+	}
 }
 
-// rewrite edits the file on all nodes.
+// applyWithoutWarnings types the command at the head of the recipes, on the node that has site.conf.
+func (s *site) applyWithoutWarnings() {
+	s.t.Helper()
+	out := s.nodes[0].types(blocks(s.t, string(docsPage(s.t, "recipes.md")), "sh")[0])
+	if strings.Contains(out, "warning: site.conf") { // others may be about a slow node
+		s.t.Errorf("apply says %s", out)
+	}
+	for _, m := range s.nodes {
+		m.says("site.conf", "revisions", "files")
+	}
+}
+
+// rewrite edits site.conf, and pen.conf on all nodes.
 func (s *site) rewrite(old, with string) {
 	s.t.Helper()
 	for _, m := range s.nodes {
-		text, err := os.ReadFile(m.at("etc/pen.conf"))
+		names, err := filepath.Glob(m.at("etc/*.conf"))
 		must(s.t, err)
-		rig.WriteFile(s.t, m.at("etc"), "pen.conf", strings.Replace(string(text), old, with, 1))
+		for _, name := range names {
+			text, err := os.ReadFile(name)
+			must(s.t, err)
+			must(s.t, os.WriteFile(name, []byte(strings.Replace(string(text), old, with, 1)), 0o644))
+		}
 	}
 }
 
@@ -136,9 +171,7 @@ func (s *site) shell(command string) {
 func TestRecipeForAWebSite(t *testing.T) {
 	s := newRecipeSite(t, "A web site with TLS", "nginx", "curl", "openssl")
 	pem, acme := s.certificate(), s.workDir("acme")
-	for _, m := range s.nodes {
-		s.shell(fmt.Sprintf("install -m 0640 -g %d www.pem %s", nobody, m.at("etc")))
-	}
+	s.shell("install -m 0600 www.pem " + s.nodes[0].at("etc"))
 	s.shell("mkdir -p acme/.well-known/acme-challenge && echo proof >acme/.well-known/acme-challenge/token")
 	s.rewrite("/var/www/acme", acme)
 	// The first server fails its check.
@@ -194,8 +227,7 @@ func TestRecipeForSurvivingSessions(t *testing.T) {
 	s := newRecipeSite(t, "PostgreSQL sessions that survive a failure", "setpriv", bin+"/postgres", bin+"/psql")
 	s.unit = readUnit(t, "pen.service", "survive.conf")
 	s.startPostgres(bin, "host all postgres 10.0.1.10/32 trust\nhost postgres lb 10.0.1.0/24 scram-sha-256")
-	s.shell(fmt.Sprintf("echo secret | install -m 0640 -g %d /dev/stdin password", nobody))
-	s.rewrite("postgres.password", s.Dir+"/password") // the path must be the same on all nodes
+	s.shell("echo secret | install -m 0600 /dev/stdin " + s.nodes[0].at("etc/postgres.password"))
 	s.rewrite("health_timeout 3", "health_timeout 15")
 	s.startWithoutWarnings()
 
@@ -244,6 +276,21 @@ func TestRecipeForPatroni(t *testing.T) {
 	s.clientGets(psql("5433", "SELECT pg_promote()"), "t")
 	s.shell("mv patroni2/replica patroni2/primary")
 	s.clientGets(psql("5432", role), "10.0.1.2|f")
+
+	// With two replicas, the second connection that Ctrl-C opens reaches the same one.
+	s.shell("touch patroni1/replica patroni2/replica")
+	for _, name := range []string{"db1", "db2"} {
+		s.holder(s.nodes...).says("state up", "service", "replicas", "server", name)
+	}
+	session = rig.Start(t, s.Dir, "ip", append([]string{"netns", "exec", s.ClientNamespace()},
+		psql("5433", "DO 'BEGIN RAISE NOTICE ''asleep''; PERFORM pg_sleep(600); END'")...)...)
+	if !rig.Eventually(patience, func() bool { return strings.Contains(session.Stderr(), "asleep") }) {
+		t.Fatalf("the query does not start: %s", session.Stderr())
+	}
+	session.Signal(syscall.SIGINT)
+	if session.Wait(patience); !strings.Contains(session.Stderr(), "canceling statement") {
+		t.Errorf("Ctrl-C does not cancel the query: %s", session.Stderr())
+	}
 }
 
 func TestRecipeForKubernetes(t *testing.T) {
@@ -277,7 +324,8 @@ func TestManifestAgreesWithItsRecipe(t *testing.T) {
 	for i, server := range ports[1:] {
 		want = append(want, fmt.Sprintf("server api%d %s", i+1, server))
 	}
-	lines := strings.Split(recipe(t, "The Kubernetes API"), "\n")
+	own, shared := recipe(t, "The Kubernetes API")
+	lines := strings.Split(own+shared, "\n")
 	for _, line := range want {
 		if !slices.Contains(lines, line) {
 			t.Errorf("the manifest asks for %q, the recipe does not", line)
@@ -321,7 +369,7 @@ queue_only
 	script := first(t, "(?ms)^## Notifications$.*?^```sh\n(.*?)^```$", docsPage(t, "monitoring.md"))
 	notify := filepath.Join(s.Dir, "notify")
 	must(t, rig.WriteProgram(notify, []byte(strings.Replace(script, "smtp://mail.example.com", "smtp://10.0.1.1", 1))))
-	s.rewrite("\ndefaults\n", "\nnotify_servers "+notify+"\ndefaults\n")
+	s.rewrite("stored_config", "stored_config\nnotify_servers "+notify)
 	s.startWithoutWarnings()
 
 	send := func(port, text string) []string {
@@ -337,7 +385,7 @@ queue_only
 	for range 2 { // one of them is the dead server's turn
 		s.clientGets(send("25", "after a failure"))
 	}
-	s.clientGets(queue, "after a failure", "smtp: server 1 is down")
+	s.clientGets(queue, "after a failure", "smtp: server mx2 is down")
 }
 
 func TestRecipeForTwoActiveNodes(t *testing.T) {

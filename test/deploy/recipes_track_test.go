@@ -55,6 +55,7 @@ func TestRecipeForThePatroniPrimary(t *testing.T) {
 		}
 		m.start()
 	}
+	s.applyWithoutWarnings()
 	await := func(what string, done func() bool) {
 		t.Helper()
 		for end := time.Now().Add(patroniTime); !done(); time.Sleep(200 * time.Millisecond) {

@@ -16,14 +16,12 @@ import (
 	"pen/test/rig"
 )
 
-// withCertificate puts www.pem on all nodes, and returns a curl that trusts it and finds every name
+// withCertificate puts www.pem beside site.conf, and returns a curl that trusts it and finds every name
 // at the virtual address.
 func (s *site) withCertificate() []string {
 	s.t.Helper()
 	pem := s.certificate()
-	for _, m := range s.nodes {
-		s.shell(fmt.Sprintf("install -m 0640 -g %d www.pem %s", nobody, m.at("etc")))
-	}
+	s.shell("install -m 0600 www.pem " + s.nodes[0].at("etc"))
 	return []string{"curl", "-sS", "--cacert", pem, "--connect-to", "::10.0.0.10:"}
 }
 

@@ -69,7 +69,7 @@ func newSwitchover(t *testing.T, machines int) *switchover {
 // prepare takes the steps that the page gives in prose.
 func (s *switchover) prepare() {
 	s.master.inside(strings.TrimSpace(blocks(s.t, migration(s.t), "sh")[0]) + " || [ $? = 1 ]") // 1: it warns
-	s.master.inside("sed -i '/^cluster /a " + slowTiming + "' /etc/pen/pen.conf; pen --genkey >/etc/pen/cluster.key")
+	s.master.inside("sed -i '/^cluster /a " + slowTiming + "' /etc/pen/pen.conf")
 	if s.witness != nil {
 		s.master.inside("sed -i '/^peers /s/$/ 10.0.0.13:witness/' /etc/pen/pen.conf")
 	} else {
@@ -80,8 +80,8 @@ func (s *switchover) prepare() {
 	}
 	s.onlyMasterHasTheAddress()
 	report := s.master.inside("! pen --check -F /etc/pen/pen.conf")
-	if strings.Count(report, "error: ") != 1 || !strings.Contains(report, "haproxy has port 80") || !strings.Contains(report, "error: vip 10.0.0.10") {
-		s.t.Errorf("want a warning about the port and an error about the address, got:\n%s", report)
+	if strings.Count(report, "error: ") != 1 || !strings.Contains(report, "error: vip 10.0.0.10") {
+		s.t.Errorf("want an error about the address, got:\n%s", report)
 	}
 	s.answers(address, "web")
 }
@@ -109,13 +109,16 @@ func (s *switchover) follow(heading string, steps func()) {
 func (s *switchover) over() {
 	s.backup.script(s.nextBlock())
 	withWitness, without := s.nextBlock(), s.nextBlock()
+	if s.witness == nil {
+		s.backup.script(without)
+	} else {
+		s.witness.script(withWitness)
+		s.backup.script(withWitness)
+	}
+	s.backup.says("no: track exec /bin/false", "cluster")
+	s.clients.awaitAnswersThrough(s.master)
 	s.clients.changingHands(func() {
-		if s.witness == nil {
-			s.backup.script(without)
-		} else {
-			s.witness.script(withWitness)
-			s.backup.script(withWitness)
-		}
+		s.backup.script(s.nextBlock())
 		s.backup.says("HOLDER", "cluster")
 		s.clients.awaitAnswersThrough(s.backup)
 		s.master.script(s.nextBlock())

@@ -150,11 +150,11 @@ func (p *pens) importedFile(s *site, members []string) string {
 }
 
 var (
-	sessionRecipe = regexp.MustCompile("(?ms)^## A web application with sessions$.*?^```pen\n(.*?)^service .*?^service shop\n(.*?)^server ")
+	sessionRecipe = regexp.MustCompile("(?ms)^```pen\n(.*?)^stored_config$.*?^## A web application with sessions$.*?^```pen\n(.*?)^service .*?^service shop\n(.*?)^server ")
 	localLines    = regexp.MustCompile(`(?m)^(peers|listen|ssl_certificate|route) .*\n`)
 )
 
-// recipeFile returns the manual's recipe for sessions without TLS, and a checked TCP service.
+// recipeFile returns the manual's recipe for sessions in one file and without TLS, and a checked TCP service.
 func recipeFile(s *site, members []string) string {
 	page, err := os.ReadFile("../../../docs/recipes.md")
 	s.must(err)
@@ -163,14 +163,14 @@ func recipeFile(s *site, members []string) string {
 		s.t.Fatal("the manual has no recipe for sessions")
 	}
 	servers := serverLines("server %s %s:8080\n")
-	file := fmt.Sprintf("%speers %s\n", parts[1], strings.Join(members, " "))
+	file := fmt.Sprintf("%s%speers %s\n", parts[1], parts[2], strings.Join(members, " "))
 	plain := fmt.Sprintf("service plain\nlisten %s:%d\nhealth tcp\n%s", lab.VIP, tcpPort, servers)
 	if s.source == surviving {
 		plain = "vip 10.0.1.10/24\n" + plain + "survive\n"
 	}
 	file += plain
 	for _, port := range []int{webPort, quietPort} {
-		file += fmt.Sprintf("service web%d\nlisten %[1]d\n%s%s", port, parts[2], servers)
+		file += fmt.Sprintf("service web%d\nlisten %[1]d\n%s%s", port, parts[3], servers)
 	}
 	return file
 }
