@@ -17,25 +17,31 @@ func (p *Proxy) CloseConnection(service string, slot int) bool {
 }
 
 // CloseServer closes all connections to the server with that index, and returns how many of them
-// had a client. It waits for their end, for about serverFlushTime at most.
+// had a client. It waits for their end, for about serverFlushTime at most. Leftovers are included.
 func (p *Proxy) CloseServer(service string, index int) int {
 	f := p.frontend(service)
 	if f == nil {
 		return 0
 	}
-	_, clients := endConns(p.engine, f, func(c *ConnStats) bool { return c.Server == index })
-	if p.engine.forEachClosing(f, index, func(*loopConn) {}) > 0 {
+	return p.engine.endConnsSoon(f, func(c *ConnStats) bool { return c.Server == index }) +
+		p.engine.endConnsSoon(removedServices, p.ToServer(service, index))
+}
+
+// endConnsSoon is endConns with a limit of serverFlushTime.
+func (e *engine) endConnsSoon(f *frontend, match func(*ConnStats) bool) (clients int) {
+	_, clients = endConns(e, f, match)
+	if e.forEachClosing(f, match, func(*loopConn) {}) > 0 {
 		time.Sleep(serverFlushTime)
-		p.engine.forEachClosing(f, index, func(c *loopConn) { c.loop.abort(c.conn) })
+		e.forEachClosing(f, match, func(c *loopConn) { c.loop.abort(c.conn) })
 	}
 	return clients
 }
 
-// forEachClosing calls do for the connections to a server that only deliver their last data, and
+// forEachClosing calls do for the matching connections that only deliver their last data, and
 // returns their number.
-func (e *engine) forEachClosing(f *frontend, server int, do func(*loopConn)) (n int) {
+func (e *engine) forEachClosing(f *frontend, match func(*ConnStats) bool, do func(*loopConn)) (n int) {
 	for _, here := range e.forEachConn(f, func(c *loopConn, r *iterResult) {
-		if c.phase == phaseClosing && c.server != nil && c.server.Index() == server {
+		if c.phase == phaseClosing && match(new(c.stats())) {
 			r.all++
 			do(c)
 		}

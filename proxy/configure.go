@@ -3,25 +3,37 @@ package proxy
 import (
 	"errors"
 	"fmt"
-	"maps"
+	"net/netip"
 	"slices"
 
-	"pen/internal/base/wait"
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/localports"
 	"pen/state"
 )
 
-// Prepare opens the listeners and loads the certificates that view needs and that are still
+// Local is what this node's own configuration adds to a view. The settings are cluster-wide, so a program,
+// a public file or the use of a password counts only if this node's operator has named it too.
+type Local struct {
+	// Virtual replaces Options.Virtual. Configure resets the connections on addresses that are left out.
+	Virtual []netip.Addr
+
+	Programs    []string            // that may run as health checks
+	PublicFiles []string            // error pages and ACME directories that may be served
+	Passwords   []state.PasswordUse // where checks may send passwords
+}
+
+// Prepare opens the listeners and loads the files that view needs and that are still
 // missing, and keeps them for the next Configure. It closes listeners from an earlier Prepare that
 // view does not need. On error nothing changes. After Drain, or once Run has returned, it does
 // nothing and returns nil.
-func (p *Proxy) Prepare(view *state.View) error {
+func (p *Proxy) Prepare(view *state.View, local Local) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return nil
 	}
+	p.opts.Virtual = uniqueAddrs(local.Virtual)
+	p.files.allow(p.files.stored, local) // reads the passwords while this process still has the privileges
 	if err := p.geoip.Prepare(view.Global.GeoIPDB); err != nil && p.base != nil {
 		return fmt.Errorf("geoip_db: %w", err)
 	} // at startup pen serves without the database, and Configure logs a warning
@@ -42,118 +54,119 @@ func (p *Proxy) Prepare(view *state.View) error {
 // startsImpaired reports whether Options.StartImpaired applies now. The caller holds mu.
 func (p *Proxy) startsImpaired() bool { return p.opts.StartImpaired && p.base == nil }
 
-// Configure applies view. It uses the listeners that Prepare opened, opens any others, and only
-// then closes those that are no longer needed. A service whose new listeners cannot all be opened
-// keeps its old ones, which the error reports; everything else is still applied. Established
-// connections are unaffected, even those of a removed service. After Drain the settings apply to
-// those connections, and no listener is opened.
-func (p *Proxy) Configure(view *state.View) error {
+// Configure applies view and local. Clients see the change all at once, and are served while it is built.
+//
+// It uses the listeners that Prepare opened, opens any others, and only then closes those that are no
+// longer needed. A service whose new listeners cannot all be opened keeps its old ones, which the error
+// reports; everything else is still applied. Relayed connections and requests in progress continue, even
+// those of a removed service; for further requests see arrival. After Drain no listener is opened.
+func (p *Proxy) Configure(view *state.View, local Local) error {
 	view = p.opts.withConnLimits(view)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	before := *p.frontends.Load()
-	if redirectsClients(before, view) {
-		defer p.engine.freeze(callTimeout)()
+	c, err := p.build(view, local)
+	if c.ofSettings {
+		p.engine.betweenEvents(func() { p.publish(c) })
+		p.engine.termsChanged.Send()
+	} else {
+		p.publish(c) // clients can cause failures and bans, so those pause nothing
 	}
-	after := make(map[string]*frontend, len(view.Services))
-	all := p.listeners()
+	p.finish(c)
+	return err
+}
+
+// change is a configuration that has been built.
+type change struct {
+	view       *state.View
+	services   []*builtService
+	frontends  map[string]*frontend
+	removed    []*frontend
+	ofSettings bool // it changes more than failures, bans and what ACME provides
+
+	listeners   map[listenAddr]*listener // old and new
+	used        map[*listener]*frontend
+	wereVirtual []netip.Addr
+}
+
+// build does all that may block or fail. The result is usable despite an error.
+func (p *Proxy) build(view *state.View, local Local) (*change, error) {
+	before, oldLists := *p.frontends.Load(), p.acls
+	c := &change{
+		view: view, frontends: make(map[string]*frontend, len(view.Services)),
+		listeners: p.listeners(), wereVirtual: p.engine.sources.current.Load().virtual,
+	}
 	if err := p.geoip.SetFile(view.Global.GeoIPDB); err != nil {
 		p.log.Warn("GeoIP database not usable, entries of access lists about countries match as before, or nobody", "err", err)
 	}
 	p.acls = p.acls.Compile(view, p.geoip)
-	wereVirtual := p.engine.sources.current.Load().virtual
+	p.opts.Virtual = uniqueAddrs(local.Virtual)
 	p.engine.sources.configure(view, p.opts.Virtual)
-	if p.files.stored != view.Files() {
-		p.files.stored = view.Files()
-		p.publishPasswords()
-	}
-	issued := p.issuedFor(view)
-	var errs []error
+	p.files.allow(view.Files(), local)
 	for _, sv := range view.Services {
-		f := p.frontendFor(before[sv.Name], view, sv)
-		f.setHTTPChallenges(issued.HTTPChallenges)
-		errs = append(errs, p.configureTLS(f, sv, &issued), p.files.configure(f, &sv.Settings))
-		after[sv.Name] = f
+		c.frontends[sv.Name] = p.frontendFor(before[sv.Name], view, sv)
 	}
-	linkFollowed(after)
-	configureRoutes(view, after)
+	for name, f := range before {
+		if c.frontends[name] != f {
+			c.removed = append(c.removed, f)
+		}
+	}
+	var errs []error
+	issued, routedTo := p.issuedFor(view), view.RoutedTo()
+	for _, sv := range view.Services {
+		b, err := p.buildService(view, sv, c.frontends, &issued)
+		b.routedTo = routedTo[sv.Name] && !p.closed
+		c.services, errs = append(c.services, b), append(errs, err)
+	}
 	p.files.sweep()
 	p.preparedCerts = nil
-	var used map[*listener]*frontend
 	if !p.closed {
 		var err error
-		used, err = p.assignListeners(view, after, all)
+		c.used, err = p.assignListeners(view, c.frontends, c.listeners)
 		errs = append(errs, err)
 	}
-	p.frontends.Store(&after)
-	p.countForeign()
-	p.setTicketKeys(view)
-	routedTo, onStandby := view.RoutedTo(), p.servedOnStandby(view)
-	for _, f := range after {
-		f.routedTo.Store(routedTo[f.name] && !p.closed)
+	c.ofSettings = len(c.removed) > 0 || !p.acls.SameEntries(oldLists) || slices.ContainsFunc(c.services, (*builtService).changesSettings)
+	return c, errors.Join(errs...)
+}
+
+// publish makes c visible to clients. It cannot fail or block.
+func (p *Proxy) publish(c *change) {
+	for _, b := range c.services {
+		b.publish()
+	}
+	for _, f := range c.removed {
+		f.removed.Store(true)
+		f.openListeners.Store(nil)
+		f.endTerms()
+	}
+	linkFollowed(c.frontends)
+	p.health.Allow(p.files.local.Programs, p.files.logins)
+	p.frontends.Store(new(c.frontends))
+}
+
+// finish does what follows from c, and may wait for the loops.
+func (p *Proxy) finish(c *change) {
+	p.setTicketKeys(c.view)
+	for _, b := range c.services {
+		b.finish(p.engine)
+	}
+	p.countForeign() // in the tables of client limits that the services have now
+	onStandby := p.servedOnStandby(c.view)
+	for _, f := range c.frontends {
 		f.backend.SetServedOnStandby(onStandby[f.name])
 		p.startBackground(f)
-		open := slices.Clone(f.listeners)
-		f.openListeners.Store(&open)
-		for _, ln := range open {
-			p.engine.attachListener(ln, f)
+		for _, ln := range f.listeners {
+			p.engine.configureListener(ln, f.settings.Load())
 		}
-		f.idlers.wakeup.Send()
 	}
 	p.health.Update()
-	for name, f := range before {
-		if after[name] == f {
-			continue
-		}
-		f.openListeners.Store(nil)
+	for _, f := range c.removed {
 		if f.stop != nil {
 			f.stop()
 		}
 	}
-	p.retireUnused(all, used)
+	p.retireUnused(c.listeners, c.used)
 	p.engine.enforceBans(p.acls.Bans)
-	p.engine.resetOnRemoved(wereVirtual)
-	return errors.Join(errs...)
-}
-
-// redirectsClients reports whether view removes one of these services, or changes its port or its
-// routes. Half of such a change could lead a client to a service that has just lost its servers.
-func redirectsClients(fronts map[string]*frontend, view *state.View) bool {
-	kept := 0
-	for _, sv := range view.Services {
-		if f := fronts[sv.Name]; f != nil && f.id == sv.ID {
-			if old := f.backend.Spec(); old.Listen == sv.Listen && maps.Equal(old.Routes, sv.Routes) {
-				kept++
-			}
-		}
-	}
-	return kept < len(fronts)
-}
-
-// frontendFor returns the frontend for sv with its new settings. It reuses f if that is the same
-// service.
-func (p *Proxy) frontendFor(f *frontend, view *state.View, sv *state.Service) *frontend {
-	if f == nil || f.id != sv.ID {
-		f = &frontend{name: sv.Name, id: sv.ID, log: p.log, fullSignal: wait.NewSignal()}
-		f.idlers.wakeup = wait.NewSignal()
-		f.backend = backend.New(sv, backend.Options{
-			Log: p.log, Clock: p.opts.Clock, Propose: p.opts.Propose,
-			Monitor: p.health, Prober: prober{p, f}, Silence: p.opts.silence, Patience: p.opts.patience,
-		})
-	}
-	f.connNumbers.grow(sv.ConnMax)
-	f.protocols.Store(new(clientProtocols(&sv.Settings, view.Level())))
-	f.backend.Configure(view, sv, p.acls)
-	f.httpRules.Store(newHTTPRules(sv))
-	old := f.settings.Swap(&sv.Settings)
-	f.limitClients(sv, p.engine)
-	if old != nil && (old.Idle != sv.Idle || old.Protocol != sv.Protocol || old.Timeout != sv.Timeout) {
-		p.engine.resetTimers(f)
-	}
-	if old != nil && sv.Survive && !old.Survive {
-		p.engine.nominateAll(f)
-	}
-	return f
+	p.engine.resetOnRemoved(c.wereVirtual)
 }
 
 // CheckPorts reports problems with this machine's local port range that affect a service: for its

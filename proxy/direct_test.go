@@ -22,7 +22,7 @@ func TestDirectServersAreNumberedForTheForwarder(t *testing.T) {
 	p := New(Options{})
 	configured := func(ops ...state.Op) direct.Service {
 		t.Helper()
-		if err := errors.Join(machine.Apply(state.Command{Ops: ops}).Err, p.Configure(machine.View())); err != nil {
+		if err := errors.Join(machine.Apply(state.Command{Ops: ops}).Err, p.Configure(machine.View(), Local{})); err != nil {
 			t.Fatal(err)
 		}
 		c := direct.Service{Name: state.DefaultService}

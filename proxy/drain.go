@@ -19,7 +19,7 @@ import (
 const (
 	drainSweepEvery = 250 * time.Millisecond
 
-	// reconnectIdle is how long an HTTP client of a draining node must have been idle before its
+	// reconnectIdle is how long an HTTP client that is to reconnect must have been idle before its
 	// connection is closed. A busy client is asked in a response instead: a close could cross its next
 	// request, which it may not repeat.
 	reconnectIdle = 3 * time.Second

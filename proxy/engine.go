@@ -45,6 +45,9 @@ type engine struct {
 	stopped   atomic.Bool // none at all, for good
 	standbyMu sync.Mutex  // held while standby changes
 
+	termsChanged wait.Signal  // wakes sweepKept
+	longestPause atomic.Int64 // see betweenEvents
+
 	paused  atomic.Bool   // new clients wait in the backlog, see Pause
 	serving chan struct{} // closed when the loops run
 
@@ -74,7 +77,7 @@ func newEngine(p *Proxy) *engine {
 	e := &engine{
 		log: p.log, opts: &p.opts, origin: time.Now(), fileBudget: fileBudget{maxFiles: int64(p.opts.Files)},
 		drainTimeout: backlogDrainTimeout, handshakeTime: handshakeTimeout, headTime: headTimeout, discardTime: discardTimeout,
-		emptied: wait.NewSignal(), serving: make(chan struct{}),
+		emptied: wait.NewSignal(), termsChanged: wait.NewSignal(), serving: make(chan struct{}),
 	}
 	e.handshakeQueue.free, e.buffers.limit = e.loopCount(), p.opts.bufferLimit()
 	e.challenges.askOthers = p.opts.FindChallenge

@@ -130,7 +130,7 @@ func FuzzSetForeign(f *testing.F) {
 	server := state.SetServer{Fields: state.FieldAddress | state.FieldPort}
 	server.Server.Host, server.Server.IP, server.Server.Port = "127.0.0.1", netip.MustParseAddr("127.0.0.1"), 1
 	ops := []state.Op{state.SetLevel{Level: state.NewestLevel}, state.Set{Option: state.OptClientConnMax, Value: state.Int(1)}, server}
-	if err := errors.Join(machine.Apply(state.Command{Ops: ops}).Err, s.Configure(machine.View())); err != nil {
+	if err := errors.Join(machine.Apply(state.Command{Ops: ops}).Err, s.Configure(machine.View(), Local{})); err != nil {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

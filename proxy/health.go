@@ -13,10 +13,6 @@ import (
 // ServerTransition is a server that has gone down or has come back.
 type ServerTransition = backend.ServerTransition
 
-// AllowPrograms sets the programs that this node may run as health checks. The settings are
-// cluster-wide, so a program must also be named by this node's own operator.
-func (p *Proxy) AllowPrograms(files []string) { p.health.AllowPrograms(files) }
-
 // HealthChecks returns the health check statistics of all services.
 func (p *Proxy) HealthChecks() health.Figures { return p.health.Figures() }
 

@@ -178,7 +178,7 @@ func TestProgramsRunOnlyWhereTheyAreAllowed(t *testing.T) {
 	if got := s.reaches(4); got != "AB" || s.Servers("")[0].Checks != 0 {
 		t.Errorf("got %s, %+v", got, s.Servers("")[0])
 	}
-	s.AllowPrograms([]string{"/bin/false"})
+	s.setLocal(Local{Programs: []string{"/bin/false"}})
 	s.saysDown(0, "exit status 1, with no output")
 }
 

@@ -7,18 +7,7 @@ import (
 
 	"pen/internal/health"
 	"pen/proxy/internal/backend"
-	"pen/state"
 )
-
-// AllowPasswords sets where this node's checks may send passwords, and reads those that it does not
-// have yet. The settings are cluster-wide, so a use must also be that of this node's own operator.
-// ReloadFiles reads the passwords again.
-func (p *Proxy) AllowPasswords(uses []state.PasswordUse) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.files.passwordUses = uses
-	p.publishPasswords()
-}
 
 // PasswordErrors returns an error for each password file that was allowed, and has never been read.
 func (p *Proxy) PasswordErrors() (all []error) {
@@ -30,24 +19,22 @@ func (p *Proxy) PasswordErrors() (all []error) {
 	return all
 }
 
-// publishPasswords gives the checks their passwords. The caller holds mu.
-func (p *Proxy) publishPasswords() {
-	allowed := backend.Passwords{}
-	p.files.passwordErrors = map[string]error{}
-	uses := p.files.passwordUses
-	if p.files.stored != nil {
-		uses = slices.Concat(uses, p.files.stored.Passwords)
+// loadPasswords finds the login for each allowed use, and reads the passwords that are missing.
+func (s *serviceFiles) loadPasswords() {
+	s.logins, s.passwordErrors = backend.Passwords{}, map[string]error{}
+	uses := s.local.Passwords
+	if s.stored != nil {
+		uses = slices.Concat(uses, s.stored.Passwords)
 	}
 	for _, use := range uses {
-		password, err := p.files.passwords.Get(fileKeyOf(p.files.stored, use.File))
+		password, err := s.passwords.Get(fileKeyOf(s.stored, use.File))
 		l := health.Login{Password: password}
 		if err != nil {
-			l.Withheld, p.files.passwordErrors[use.File] = err.Error(), err
+			l.Withheld, s.passwordErrors[use.File] = err.Error(), err
 		}
-		allowed[use] = l
+		s.logins[use] = l
 	}
-	p.files.passwords.Sweep()
-	p.health.AllowPasswords(allowed)
+	s.passwords.Sweep()
 }
 
 func readPassword(f fileKey) (health.Password, error) {

@@ -28,7 +28,7 @@ func TestPasswordGoesOnlyWhereItIsAllowed(t *testing.T) {
 	write("one")
 	s := newTestProxy(t, Options{}, named.at, other.at)
 	at := netip.MustParseAddrPort(named.at)
-	s.AllowPasswords([]state.PasswordUse{{File: file, Protocol: "redis", Host: at.Addr().String(), Port: at.Port()}})
+	s.setLocal(Local{Passwords: []state.PasswordUse{{File: file, Protocol: "redis", Host: at.Addr().String(), Port: at.Port()}}})
 	s.checked("redis", state.Set{Option: state.OptHealthUser, Value: state.Text("lb")}, state.Set{Option: state.OptHealthPasswordFile, Value: state.Text(file)})
 	hears("one")
 	write("two")

@@ -12,6 +12,7 @@ import (
 var (
 	noRoute     = http1.TextResponse(http.StatusNotFound, "nothing is served under this name and path")
 	misdirected = http1.TextResponse(http.StatusMisdirectedRequest, "this name needs a connection of its own")
+	staleClient = http1.TextResponse(http.StatusMisdirectedRequest, "the settings have changed: this request needs a new connection")
 	forbidden   = http1.TextResponse(http.StatusForbidden, "this is not served to your address")
 	overLimit   = http1.TextResponse(http.StatusTooManyRequests, "too many connections from your address")
 	serversBusy = http1.TextResponse(http.StatusServiceUnavailable, "all servers are busy")

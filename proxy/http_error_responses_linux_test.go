@@ -32,7 +32,7 @@ func TestRedirectLeavesOutChallengesAndRoutes(t *testing.T) {
 		s.set(state.OptACMEDir, state.Text(dir))
 		s.route("plain.test", "plain", site(t, "plain"))
 		s.answers("a.test"+acme.Path+"token", 301) // this node's own file has not named the directory
-		s.AllowPublicFiles([]string{dir})
+		s.setLocal(Local{PublicFiles: []string{dir}})
 		if head, _ := s.lastAnswer(requestFor("a.test:80/x?y")); !strings.Contains(head, "\r\nLocation: https://a.test:8443/x?y\r\n") {
 			t.Errorf("got %q, want a redirect", head)
 		}
@@ -53,7 +53,7 @@ func TestErrorPageInsteadOfAClose(t *testing.T) {
 		if head, _ := s.lastAnswer(requestFor("x/")); head != "" {
 			t.Errorf("a page that this node's own file has not named: %q, want a close", head)
 		}
-		s.AllowPublicFiles([]string{file})
+		s.setLocal(Local{PublicFiles: []string{file}})
 		if head, body := s.lastAnswer(requestFor("x/")); !strings.HasPrefix(head, "HTTP/1.1 503 ") || !strings.Contains(head, "text/html") || body != page {
 			t.Errorf("got %q and %d bytes, want 503 and %d", head, len(body), len(page))
 		}

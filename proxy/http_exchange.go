@@ -27,7 +27,7 @@ import (
 // httpExchange is what is kept of an HTTP/1 client, or of a stream of an HTTP/2 client.
 type httpExchange struct {
 	http1.Exchange
-	entry  *frontend // the service that accepted the client
+	entry  *frontend // the service that had the client's listener at its latest request
 	from   requester
 	plan   requestPlan
 	stream *clientStream // nil: an HTTP/1 client
@@ -45,7 +45,13 @@ func (x *httpExchange) init(entry *frontend, from requester, mode state.Forwarde
 
 // stays reports whether a further request goes to server v of f, like the one before.
 func (x *httpExchange) stays(f *frontend, v *backend.Server, now state.Time) bool {
-	return x.plan.service == f && !x.mustLeave(f, v, now) && (!x.Tracked() || x.suits(f, v, now))
+	switch {
+	case x.plan.service != f, x.from.arrival.stale && !x.Quiet(): // the response that is due will be the last
+		return false
+	case !x.Tracked():
+		return f.backend.Admits(v, x.from.addr)
+	}
+	return (x.epoch == f.dialEpoch.Load() || x.HasLogin()) && !x.mustLeave(f, v, now) && x.suits(f, v, now)
 }
 
 // mustLeave reports whether the next request needs another server than v, and can get one.
@@ -136,5 +142,5 @@ var (
 // prior knowledge, and may. With TLS only ALPN selects HTTP/2 (RFC 9113, 3.3).
 func (x *httpExchange) beginsHTTP2(in []byte) bool {
 	const prefaceHead = len("PRI * HTTP/2.0\r\n\r\n")
-	return x.stream == nil && !x.from.secure && bytes.HasPrefix(in, []byte(http2.Preface[:prefaceHead])) && x.entry.offersHTTP2()
+	return x.stream == nil && !x.from.secure && bytes.HasPrefix(in, []byte(http2.Preface[:prefaceHead])) && x.from.arrival.entry().offersHTTP2()
 }

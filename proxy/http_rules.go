@@ -44,8 +44,12 @@ type requestPlan struct {
 
 // Route decides about a request, and returns what the Exchange is to change in it.
 func (x *httpExchange) Route(head []byte) (_ http1.Edits, edited bool) {
-	p := &x.plan
+	p, a := &x.plan, x.from.arrival
+	x.entry = a.entry()
 	p.destination, p.cookies = x.entry.dispatch(x.from, head), nil
+	if a.stale && (a.mayBypass() || x.stream == nil && a.isOverdue()) {
+		p.destination = destination{cause: Misdirected, response: staleClient}
+	}
 	entry, routed := x.entry.httpRules.Load(), (*httpRules)(nil)
 	to := cmp.Or(p.service, p.answerer, x.entry)
 	if to != x.entry {
@@ -95,13 +99,13 @@ func (x *httpExchange) beginSelection(f *frontend, client netip.Addr, port uint1
 
 // suits reports whether the request may use its client's kept connection to server v of f.
 func (x *httpExchange) suits(f *frontend, v *backend.Server, now state.Time) bool {
-	return x.plan.cookies == nil || f.backend.SuitsCookie(v, x.plan.named, x.from.addr, now)
+	return f.backend.Admits(v, x.from.addr) && (x.plan.cookies == nil || f.backend.SuitsCookie(v, x.plan.named, x.from.addr, now))
 }
 
 // fromServer passes the bytes of server v to the Exchange, and returns what the client gets. That is
 // valid until data or *scratch changes. With reconnect an HTTP/1 client is asked to do so.
 func (x *httpExchange) fromServer(scratch *[]byte, data []byte, v *backend.Server, reconnect bool) []byte {
-	x.AskToClose(reconnect && x.stream == nil)
+	x.AskToClose((reconnect || x.from.arrival.stale) && x.stream == nil)
 	if data = x.Screen(data); !x.EditsResponse() {
 		return x.FromServer(data)
 	}

@@ -243,7 +243,7 @@ func TestTracingARequestAllocatesNothing(t *testing.T) {
 	s.SetHooks(Hooks{OnHTTP: func(r []*HTTPRecord) { logged += len(r) }})
 	meter := &requestMeter{engine: s.engine, turnTime: new(time.Now())}
 	var x httpExchange
-	x.init(f, requester{}, state.ForwardedKeep)
+	x.init(f, requester{arrival: new(arriveAt(f.listenersInUse()[0]))}, state.ForwardedKeep)
 	x.trace(meter, &conn{frontend: f, server: f.backend.Server(0)}, 0, 1)
 	request, response := []byte(requestFor("h/path")), []byte("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
 	out := make([]byte, 0, 1024)

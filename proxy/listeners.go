@@ -43,14 +43,6 @@ func uniqueAddrs(addrs []netip.Addr) (all []netip.Addr) {
 	return all
 }
 
-// SetVirtual replaces Options.Virtual. It takes effect at the next Configure, which resets the
-// connections on the addresses that are left out.
-func (p *Proxy) SetVirtual(addrs []netip.Addr) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.opts.Virtual = uniqueAddrs(addrs)
-}
-
 // isVirtual reports whether a is a virtual address, which may currently be on another node.
 func (o *Options) isVirtual(a netip.Addr) bool { return slices.Contains(o.Virtual, a.Unmap()) }
 

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/internal/base/wait"
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/sock"
 	"pen/state"
@@ -75,7 +74,6 @@ type loop struct {
 	posted []func(*loop)
 	ended  bool // post is refused
 	stop   bool
-	freeze freezeState
 
 	done chan struct{} // closed when the loop has ended
 }
@@ -107,7 +105,6 @@ func newLoop(e *engine, index int) (*loop, error) {
 		engine: e, index: index, poller: poller, done: make(chan struct{}),
 		events: make([]sock.Event, maxEvents), buf: make([]byte, bufferSize),
 	}
-	l.freeze.hasPosted = wait.NewSignal()
 	l.flows.engineCounts = &e.flowCounts
 	l.conns.free, l.queued = noConn, map[int32]*backend.Waiter{}
 	l.hellos, l.handshakes = map[int32]awaitedHello{}, map[int32]*handshake{}
@@ -140,7 +137,6 @@ func (l *loop) run() (err error) {
 	defer close(l.done)
 	for !l.stop && err == nil {
 		err = l.runOnce()
-		l.awaitThaw()
 	}
 	l.flushAll()
 	l.mu.Lock()

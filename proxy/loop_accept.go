@@ -196,6 +196,7 @@ func (l *loop) endBackoffs() {
 // acceptedClient is a client that has been admitted, and has no conn yet.
 type acceptedClient struct {
 	frontend *frontend
+	arrival  arrival
 	fd       sock.FD
 	from     netip.AddrPort
 	counts   *clientCounts
@@ -207,7 +208,7 @@ type acceptedClient struct {
 // startConn applies the per-client limits to an admitted client, and has a loop serve it.
 func (l *loop) startConn(ln *listener, f *frontend, fd sock.FD, from netip.AddrPort) {
 	client := acceptedClient{frontend: f, fd: fd, from: from, proxied: f.expectsProxyHeader(from.Addr()), onPath: ln.path != ""}
-	client.stays = l.engine.connStays(ln, fd)
+	client.arrival, client.stays = arriveAt(ln), l.engine.connStays(ln, fd)
 	if !client.proxied {
 		var over Cause
 		if client.counts, over = f.admitClient(from.Addr(), l.now); over != causeUnset {
@@ -243,6 +244,7 @@ func (l *loop) serveAccepted(client acceptedClient) {
 func (l *loop) openAccepted(client acceptedClient) *conn {
 	number, _ := client.frontend.connNumbers.acquire()
 	c := l.newConn(client.frontend, client.fd, client.from.Addr(), number, client.counts)
+	*l.conns.arrival(c) = client.arrival
 	if client.onPath {
 		c.half[clientSide].flags |= readUntilEAGAIN
 	}

@@ -72,8 +72,9 @@ func (l *loop) routeClientHello(c *conn, name, early []byte) {
 
 // routeByName moves c to the service for a TLS server name, and selects a server there.
 func (l *loop) routeByName(c *conn, name []byte, addrs proxyproto.Addrs, early []byte) {
-	to, _, err := c.frontend.serviceFor(c.client, name, nil)
-	if to == nil || err != nil {
+	a := l.conns.arrival(c)
+	to, _, err := a.entry().serviceFor(c.client, name, nil)
+	if to == nil || err != nil || a.stale && a.mayBypass() {
 		l.flushAndClose(c, c.frontend.reject(NoRoute, c.client))
 	} else if why := l.moveTo(c, to); why != causeUnset {
 		l.flushAndClose(c, why)

@@ -6,10 +6,10 @@ import (
 	"pen/state"
 )
 
-// eachConn calls do for every connection of f in the loop.
+// eachConn calls do for every connection of f in the loop. f may be removedServices.
 func (l *loop) eachConn(f *frontend, do func(*conn)) {
 	l.conns.all(func(c *conn) {
-		if c.frontend == f {
+		if c.frontend == f || f == removedServices && c.frontend.removed.Load() {
 			do(c)
 		}
 	})
@@ -39,7 +39,8 @@ func (c *conn) stats() ConnStats {
 	st := ConnStats{
 		Slot: int(c.number), DownFD: int(c.half[clientSide].fd), UpFD: int(c.half[serverSide].fd),
 		PendingDown: c.half[serverSide].pending.size(), PendingUp: c.half[clientSide].pending.size(),
-		Client: -1, Server: state.None, State: StateConnecting, Idler: c.half[clientSide].is(isIdler), Promoted: c.phase == phasePromoted, client: c.client,
+		Client: -1, Server: state.None, State: StateConnecting, Idler: c.half[clientSide].is(isIdler), Promoted: c.phase == phasePromoted,
+		client: c.client, frontend: c.frontend, server: c.server,
 	}
 	if c.server != nil {
 		st.Server = c.server.Index()

@@ -238,6 +238,9 @@ func (l *loop) beginConnect(c *conn, e proxyproto.Addrs, early []byte) {
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.port = e.Client.Port()
 	}
+	if l.conns.arrival(c).renew(); !l.moveToEntry(c) {
+		return
+	}
 	if store := c.frontend.tls.Load(); store != nil {
 		l.beginClientHandshake(c, store, e, early)
 		return
@@ -252,7 +255,7 @@ func (l *loop) beginConnect(c *conn, e proxyproto.Addrs, early []byte) {
 // for an HTTP request or a ClientHello, or selects a server.
 func (l *loop) serveClient(c *conn, e proxyproto.Addrs, early []byte) {
 	f := c.frontend
-	settings, from := f.settings.Load(), requester{addr: c.client, port: e.Local.Port()}
+	settings, from := f.settings.Load(), requester{arrival: l.conns.arrival(c), addr: c.client, port: e.Local.Port()}
 	heads := httpSettings(settings)
 	var secure tls.ConnectionState
 	if conn := l.clientTLS(c); conn != nil {

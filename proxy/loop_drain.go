@@ -65,7 +65,11 @@ func (l *loop) startsAnew(c *conn) bool {
 // askToReconnect is one step of runDrainSweep.
 func (e *engine) askToReconnect() {
 	awaitLoops(e, func(l *loop) struct{} {
-		l.conns.all(l.askToReconnect)
+		l.conns.all(func(c *conn) {
+			if !c.stays() {
+				l.askToReconnect(c)
+			}
+		})
 		l.idleServers.removeAll()
 		return struct{}{}
 	})
@@ -75,9 +79,6 @@ func (e *engine) askToReconnect() {
 // is idle between two requests. A new client gets to send its first request: some take a
 // connection that ends before for a failure.
 func (l *loop) askToReconnect(c *conn) {
-	if c.stays() {
-		return
-	}
 	d, idle := &c.half[clientSide], l.tick >= c.lastActive+ticks(reconnectIdle)
 	if c.phase == phaseMultiplexed {
 		if s := l.sessions[c.index]; idle || s.protocol.Begun() {

@@ -40,7 +40,7 @@ func (ln *listener) inherit(from Sockets) bool {
 			ln.udpSockets = append(ln.udpSockets, sock.FD(fd))
 		}
 	case ln.path == "":
-		ln.backlog, ln.noDelay = 0, !ln.noDelay // makes attachListener set both again
+		ln.backlog, ln.noDelay = 0, !ln.noDelay // makes configureListener set both again
 	}
 	return true
 }
@@ -108,7 +108,8 @@ func (p *Proxy) Resume() {
 }
 
 // FinishHandover ends a pause for good: another process now has the listeners and the flows. This
-// process closes its copies, which clients do not notice.
+// process closes its copies, which clients do not notice. Its HTTP clients are asked to reconnect, since
+// no later change would reach them here.
 func (p *Proxy) FinishHandover() {
 	p.mu.Lock()
 	for _, ln := range p.listeners() {
@@ -116,7 +117,12 @@ func (p *Proxy) FinishHandover() {
 		ln.file, ln.shared = nil, true
 		ln.mu.Unlock()
 	}
+	p.handedOver = true
+	for _, f := range *p.frontends.Load() {
+		f.endTerms()
+	}
 	p.mu.Unlock()
+	p.engine.termsChanged.Send()
 	p.closeListeners()
 	p.health.StopChecks() // the new process checks the servers
 }

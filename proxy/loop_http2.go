@@ -30,7 +30,8 @@ type loopSession struct {
 	closesAt tick          // end of the lingering close; 0: it has not begun
 	closed   bool
 
-	hadStream bool // see needsNewConn
+	hadStream    bool // see needsNewConn
+	lastStreamAt tick // see catchUpSession; 0: not set
 }
 
 // openSession begins to speak HTTP/2 with the client of c. early is what has been read already.
@@ -59,7 +60,7 @@ func (l *loop) switchToHTTP2(c *conn, h *httpState, in []byte) {
 	from, addrs := h.from, h.addrs
 	l.closeHTTP(c)
 	c.frontend.protocolHints[expectsHTTP].markValid()
-	l.openSession(c, from, c.frontend.settings.Load().HTTP.Forwarded, addrs, in)
+	l.openSession(c, from, from.arrival.terms.wire.forwarded, addrs, in)
 }
 
 // markDirty schedules serveSession for the end of the turn. So the responses that arrive in one turn

@@ -21,6 +21,9 @@ type loopStream struct {
 
 // openStream gives a new stream its conn, and reads its request.
 func (l *loop) openStream(s *loopSession, ready *http2.Stream) {
+	if s.mustReconnect() {
+		s.protocol.Shutdown()
+	}
 	l.engine.conns.Add(1)
 	c := l.newConn(s.entry, -1, s.conn.client, s.number, nil)
 	c.half[clientSide].flags |= isStream | readable | readUntilEAGAIN | noSplice | s.conn.half[clientSide].flags&inAnyMode

@@ -151,9 +151,8 @@ func overlappingListeners(at listenAddr, all map[listenAddr]*listener) (overlapp
 	return overlapping
 }
 
-// attachListener sends the clients of ln to f from now on, and applies f's listener settings.
-func (e *engine) attachListener(ln *listener, f *frontend) {
-	settings := f.settings.Load()
+// configureListener applies the settings of ln's service to it, and lets it accept.
+func (e *engine) configureListener(ln *listener, settings *state.Settings) {
 	ln.mu.Lock()
 	if ln.backlog != settings.Backlog && !ln.udp {
 		ln.backlog = settings.Backlog
@@ -166,7 +165,6 @@ func (e *engine) attachListener(ln *listener, f *frontend) {
 		sock.SetNoDelay(ln.fd, settings.NoDelay)
 	}
 	ln.mu.Unlock()
-	ln.frontend.Store(f)
 	ln.applyStandby(e)
 }
 

@@ -15,7 +15,6 @@ func (l *loop) post(f func(*loop)) bool {
 	l.posted = append(l.posted, f)
 	if len(l.posted) == 1 {
 		l.poller.Wake()
-		l.freeze.hasPosted.Send()
 	}
 	return true
 }
@@ -36,7 +35,7 @@ func (l *loop) runPosted() {
 func (l *loop) posterFor(c *conn) func(do func(*conn)) {
 	index, gen := c.index, c.half[clientSide].gen
 	return func(do func(*conn)) {
-		l.postEvent(func(l *loop) {
+		l.post(func(l *loop) {
 			if c := l.conns.at(index); c.half[clientSide].gen == gen {
 				do(c)
 			}

@@ -3,9 +3,10 @@ package proxy
 // slab holds the connections of a loop. They never move, so pointers to them stay valid. The entry
 // freed last is reused first.
 type slab struct {
-	chunks []*[chunkSize]conn
-	free   int32 // head of the free list, linked through next; noConn: empty
-	used   int
+	chunks   []*[chunkSize]conn
+	arrivals []*[chunkSize]arrival // beside chunks, since relaying does not need them
+	free     int32                 // head of the free list, linked through next; noConn: empty
+	used     int
 }
 
 const (
@@ -20,6 +21,9 @@ func (s *slab) at(i int32) *conn {
 	}
 	return &s.chunks[i/chunkSize][i%chunkSize]
 }
+
+// arrival returns that of c, which is valid as long as c is.
+func (s *slab) arrival(c *conn) *arrival { return &s.arrivals[c.index/chunkSize][c.index%chunkSize] }
 
 // alloc returns an unused connection. It is zero except for its index and the generations of its
 // descriptors.
@@ -37,7 +41,7 @@ func (s *slab) alloc() *conn {
 func (s *slab) grow() {
 	first := int32(len(s.chunks) * chunkSize)
 	chunk := new([chunkSize]conn)
-	s.chunks = append(s.chunks, chunk)
+	s.chunks, s.arrivals = append(s.chunks, chunk), append(s.arrivals, new([chunkSize]arrival))
 	for i := range chunk {
 		chunk[i].index = first + int32(i)
 		chunk[i].next = first + int32(i) + 1
@@ -48,6 +52,7 @@ func (s *slab) grow() {
 
 // recycle clears c and puts it on the free list. That makes every connRef to it stale.
 func (s *slab) recycle(c *conn) {
+	*s.arrival(c) = arrival{}
 	*c = conn{
 		index: c.index,
 		half:  [2]half{{gen: c.half[clientSide].gen + 1}, {gen: c.half[serverSide].gen}},

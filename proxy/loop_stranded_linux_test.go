@@ -25,12 +25,10 @@ func TestRemovingAnAddressResetsItsConnections(t *testing.T) {
 			exchange(t, client, "before")
 			s.SetMode(c.mode)
 
-			s.SetVirtual([]netip.Addr{local4})
-			must(t, s.Configure(s.view()))
+			s.setLocal(Local{Virtual: []netip.Addr{local4}})
 			exchange(t, client, "without another address")
 
-			s.SetVirtual(nil)
-			must(t, s.Configure(s.view()))
+			s.setLocal(Local{Virtual: nil})
 			awaitReset(t, client)
 			if n := s.ConnsLeft(); n != 0 {
 				t.Errorf("%d connections are left, want 0", n)

@@ -27,7 +27,7 @@ func (l *loop) beginClientHandshake(c *conn, store *certs.Store, addrs proxyprot
 				l.rejectHandshake(c, h.hello, err)
 			case store.IsChallenge(h.socket.conn):
 				l.closeWithCause(c, ACMEChallenge)
-			default:
+			case l.moveToEntry(c):
 				c.frontend.protocolHints[expectsTLS].markValid()
 				l.serveClient(c, addrs, nil)
 			}

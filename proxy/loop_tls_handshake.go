@@ -166,7 +166,7 @@ func (h *handshake) awaitInput() (more bool) {
 // endStep passes the turn on, and the result to the loop. It reports false if the loop has ended.
 func (h *handshake) endStep(last bool, err error) bool {
 	defer h.loop.engine.handshakeQueue.done()
-	return h.loop.postEvent(func(l *loop) { l.onStepDone(h, last, err) })
+	return h.loop.post(func(l *loop) { l.onStepDone(h, last, err) })
 }
 
 func (l *loop) onStepDone(h *handshake, last bool, err error) {

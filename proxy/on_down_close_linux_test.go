@@ -183,7 +183,7 @@ func TestEveryCheckFindsAServerGone(t *testing.T) {
 	for _, check := range []string{"tcp", "http /", "redis", "udp a b", "exec /bin/false"} {
 		t.Run(check, func(t *testing.T) {
 			s := newTestProxy(t, Options{}, "127.0.0.1:80")
-			s.AllowPrograms([]string{"/bin/false"})
+			s.setLocal(Local{Programs: []string{"/bin/false"}})
 			s.checked(check)
 			eventually(t, "tries that fail", func() bool { return s.Servers("")[0].FailedProbes >= 2 })
 			if check == "http /" {

@@ -3,10 +3,11 @@
 //
 // It promises that a client's bytes arrive whole and in order or not at all, that EOF is forwarded
 // as EOF and a reset as a reset, that memory and descriptors stay within bounds whatever clients
-// do, and that no configuration change affects an established connection. A change of listeners
-// opens the new ones before it closes the old ones. On standby the proxy keeps its listeners open
-// without accepting, so that taking over is quick and cannot fail; when it stops serving, it resets
-// every connection. `serve_standby` exempts clients from both, see Mode.
+// do, and that no change of settings interrupts a relayed connection or a request. Each further HTTP
+// request gets the current settings (arrival.go). A change of listeners opens the new ones before it
+// closes the old ones. On standby the proxy keeps its listeners open without accepting, so that taking
+// over is quick and cannot fail; when it stops serving, it resets every connection. `serve_standby`
+// exempts clients from both, see Mode.
 //
 // A connection is accepted, let in (admission.go), perhaps routed to another service (route.go),
 // and given a server (package backend). If the connect fails the server is marked and the next one
@@ -59,7 +60,7 @@ type Options struct {
 
 	// Virtual are the addresses that move between the nodes of a cluster. A service that listens on
 	// a bare port listens on each of them, and on no other address. They need not be present on
-	// this machine.
+	// this machine. Local.Virtual replaces them.
 	Virtual []netip.Addr
 
 	// Standby starts the proxy in that mode instead of Serving, see Proxy.SetMode.
@@ -131,6 +132,7 @@ type Proxy struct {
 	acls          *acl.Lists      // of the newest view
 	geoip         *acl.Countries  // the GeoIP database
 	closed        bool            // no listener is opened any more
+	handedOver    bool            // see FinishHandover
 	base          context.Context // parent context of the services; nil before Run
 
 	background sync.WaitGroup // services that run
@@ -152,6 +154,10 @@ type frontend struct {
 	id      uint32
 	log     *slog.Logger
 	backend *backend.Service
+
+	terms           atomic.Pointer[terms]
+	removed         atomic.Bool // see Leftovers
+	verifiesClients wait.Signal // wakes watchClientTrust
 
 	protocols atomic.Pointer[[]string] // see clientProtocols
 	settings  atomic.Pointer[state.Settings]
@@ -229,6 +235,7 @@ type frontend struct {
 	// Guarded by Proxy.mu.
 	listeners listenerList       // none: not listening
 	stop      context.CancelFunc // nil: not started
+	unused    bool               // see state.View.IsUnusedDefault
 	countMark uint8              // the latest clientCounts.mark
 }
 
@@ -271,6 +278,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 	p.background.Go(func() { p.geoip.Watch(base) })
 	p.background.Go(func() { p.health.Run(base) })
 	p.background.Go(func() { p.runDrainSweep(base) })
+	p.background.Go(func() { p.engine.sweepKept(base) })
 	p.background.Go(func() { p.engine.sources.refresh(base) })
 	p.background.Go(func() { p.engine.runSurvival(base, func() map[string]*frontend { return *p.frontends.Load() }) })
 	err := p.engine.run(ctx)
@@ -296,6 +304,7 @@ func (p *Proxy) startBackground(f *frontend) {
 	p.background.Go(func() { p.resetDown(ctx, f) })
 	p.background.Go(func() { p.sweepLeaving(ctx, f) })
 	p.background.Go(func() { p.sweepForQueue(ctx, f) })
+	p.background.Go(func() { p.watchClientTrust(ctx, f) })
 }
 
 // Drain stops accepting clients and returns when no connection is left or ctx has ended.

@@ -28,16 +28,8 @@ type router struct {
 	httpLog  bool                 // one of these logs its requests
 }
 
-// configureRoutes installs the routers of all services.
-func configureRoutes(view *state.View, all map[string]*frontend) {
-	for _, sv := range view.Services {
-		f := all[sv.Name]
-		f.router.Store(newRouter(sv.Routes, all, f.router.Load()))
-	}
-}
-
 // newRouter returns nil where there are no routes.
-func newRouter(routes state.Routes, all map[string]*frontend, old *router) *router {
+func newRouter(view *state.View, routes state.Routes, all map[string]*frontend, old *router) *router {
 	if len(routes) == 0 {
 		return nil
 	}
@@ -48,9 +40,11 @@ func newRouter(routes state.Routes, all map[string]*frontend, old *router) *rout
 		r.table = route.New(routes)
 	}
 	for _, way := range routes {
-		if to := all[way.To]; to != nil && to.settings.Load().Protocol == state.TCP {
-			r.services[way.To] = to
-			r.httpLog = r.httpLog || to.settings.Load().HTTP.Log
+		if r.services[way.To] != nil {
+			continue
+		}
+		if to, sv := all[way.To], view.Service(way.To); to != nil && sv.Protocol == state.TCP {
+			r.services[way.To], r.httpLog = to, r.httpLog || sv.HTTP.Log
 		}
 	}
 	return r
@@ -97,6 +91,7 @@ type destination struct {
 
 // requester describes the client that sends a request.
 type requester struct {
+	arrival *arrival
 	addr    netip.Addr
 	secure  bool
 	boundTo []byte // see boundName

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"pen/internal/health"
+	"pen/proxy/internal/backend"
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/files"
 	"pen/proxy/internal/http1"
@@ -24,12 +25,12 @@ import (
 type serviceFiles struct {
 	serverTLS  files.Cache[serverTLSKey, *certs.Client]
 	errorPages files.Cache[fileKey, *http1.Response]
-	public     []string // see AllowPublicFiles
 
 	passwords      files.Cache[fileKey, health.Password]
-	passwordUses   []state.PasswordUse // see AllowPasswords
-	passwordErrors map[string]error    // by file
+	logins         backend.Passwords
+	passwordErrors map[string]error // by file
 
+	local  Local
 	stored *state.Files // of the revision in force; nil: none
 }
 
@@ -91,14 +92,11 @@ func InspectFiles(sv *state.Service) []FileFault {
 	return all
 }
 
-// AllowPublicFiles sets the error pages and ACME directories that may be served to clients. The
-// settings are cluster-wide, so a file must also be named by this node's own operator.
-func (p *Proxy) AllowPublicFiles(names []string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.files.public = names
-	for _, f := range *p.frontends.Load() {
-		p.files.publish(f, &f.settings.Load().HTTP)
+// allow sets which files may be used.
+func (s *serviceFiles) allow(stored *state.Files, local Local) {
+	same := s.stored == stored && slices.Equal(s.local.Passwords, local.Passwords)
+	if s.stored, s.local = stored, local; !same {
+		s.loadPasswords()
 	}
 }
 
@@ -109,13 +107,19 @@ func (p *Proxy) ReloadFiles() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	errs := slices.Concat(p.files.serverTLS.Reload(), p.files.errorPages.Reload(), p.files.passwords.Reload())
-	p.publishPasswords()
+	p.files.loadPasswords()
+	p.health.Allow(p.files.local.Programs, p.files.logins)
+	p.health.Update()
 	for _, f := range *p.frontends.Load() {
-		errs = append(errs, p.files.configure(f, f.settings.Load()))
+		loaded, err := p.files.load(f, f.settings.Load())
+		f.useFiles(loaded)
+		errs = append(errs, err)
 		if t := f.tls.Load(); t != nil {
 			for _, err := range t.Reload() {
 				errs = append(errs, fmt.Errorf("service %s: %w", f.name, err))
 			}
+			t.RefreshTrust()
+			p.applyClientTrust(f)
 		}
 	}
 	return errors.Join(errs...)
@@ -125,7 +129,7 @@ func (p *Proxy) ReloadFiles() error {
 func (s *serviceFiles) prepare(view *state.View) error {
 	for _, sv := range view.Services {
 		if sv.HTTP.ErrorPage != "" {
-			_, _ = s.errorPages.Get(fileKeyOf(sv.Files, sv.HTTP.ErrorPage)) // not fatal; publish logs the error
+			_, _ = s.errorPages.Get(fileKeyOf(sv.Files, sv.HTTP.ErrorPage)) // not fatal; load logs the error
 		}
 		if sv.ServerTLS.Mode == state.ServerTLSOff {
 			continue
@@ -137,36 +141,42 @@ func (s *serviceFiles) prepare(view *state.View) error {
 	return nil
 }
 
-// configure gives a service the files that its settings name. After an error the service trusts no
-// server certificate.
-func (s *serviceFiles) configure(f *frontend, settings *state.Settings) (err error) {
-	s.publish(f, &settings.HTTP)
-	var client *certs.Client
-	if settings.ServerTLS.Mode != state.ServerTLSOff {
-		if client, err = s.serverTLS.Get(serverTLSKeyOf(s.stored, settings.ServerTLS)); err != nil {
-			client, err = &certs.Client{}, fmt.Errorf("service %s: %w", f.name, err)
-		}
-	}
-	f.serverTLS.Store(client)
-	f.retireServerConns(settings)
-	return err
+// loadedFiles is what a service has of the files that its settings name. Each may be nil.
+type loadedFiles struct {
+	serverTLS *certs.Client
+	errorPage *http1.Response
+	acmeDir   *string
 }
 
-// publish gives a service those of its files that clients may read.
-func (s *serviceFiles) publish(f *frontend, settings *state.HTTP) {
-	var dir *string
-	if slices.Contains(s.public, settings.ACMEDir) {
-		dir = &settings.ACMEDir
+// trustsNoServer stands in for CAs that cannot be read.
+var trustsNoServer = &certs.Client{}
+
+// load reads the files of a service. The result is usable despite an error.
+func (s *serviceFiles) load(f *frontend, settings *state.Settings) (l loadedFiles, err error) {
+	public, page := s.local.PublicFiles, settings.HTTP.ErrorPage
+	if slices.Contains(public, settings.HTTP.ACMEDir) {
+		l.acmeDir = &settings.HTTP.ACMEDir
 	}
-	f.acmeDir.Store(dir)
-	var page *http1.Response
-	if slices.Contains(s.public, settings.ErrorPage) || s.stored != nil && slices.Contains(s.stored.Pages, settings.ErrorPage) {
-		var err error
-		if page, err = s.errorPages.Get(fileKeyOf(s.stored, settings.ErrorPage)); err != nil && f.fileLog.Allow(time.Now(), shortageLogEvery) {
+	if slices.Contains(public, page) || s.stored != nil && slices.Contains(s.stored.Pages, page) {
+		if l.errorPage, err = s.errorPages.Get(fileKeyOf(s.stored, page)); err != nil && f.fileLog.Allow(time.Now(), shortageLogEvery) {
 			f.log.Warn("cannot read the error page", "service", f.name, "err", err)
 		}
 	}
-	f.errorPage.Store(page)
+	if settings.ServerTLS.Mode == state.ServerTLSOff {
+		return l, nil
+	}
+	if l.serverTLS, err = s.serverTLS.Get(serverTLSKeyOf(s.stored, settings.ServerTLS)); err != nil {
+		l.serverTLS, err = trustsNoServer, fmt.Errorf("service %s: %w", f.name, err)
+	}
+	return l, err
+}
+
+// useFiles gives f the files for its present settings. The caller holds the proxy's lock.
+func (f *frontend) useFiles(l loadedFiles) {
+	f.acmeDir.Store(l.acmeDir)
+	f.errorPage.Store(l.errorPage)
+	f.serverTLS.Store(l.serverTLS)
+	f.retireServerConns(f.settings.Load())
 }
 
 // sweep forgets the files that no service names any more.

@@ -153,10 +153,10 @@ func TestSurviveConnectsFromTheVirtualAddressTowardsTheServer(t *testing.T) {
 	want(server4, "10.99.0.9")
 	want(server6, "fd00:99::1")
 
-	s.SetVirtual(virtual[:2])
+	s.setLocal(Local{Virtual: virtual[:2]})
 	want(server4, "10.99.0.1")
 
-	s.SetVirtual(virtual)
+	s.setLocal(Local{Virtual: virtual})
 	s.SetMode(Standby)
 	ip(t, "addr del 10.99.0.9/32 dev cable")
 	s.server(0, server4, nil)

@@ -45,8 +45,13 @@ type ConnStats struct {
 	Promoted bool          // joined in the kernel, and without descriptors
 	Quiet    time.Duration // since bytes have moved on it, or it began
 
-	client netip.Addr
+	client   netip.Addr
+	frontend *frontend
+	server   *backend.Server // nil: none
 }
+
+// Service returns the name of the service that has the connection. The slot must not be free.
+func (c *ConnStats) Service() string { return c.frontend.name }
 
 // ClientAddr returns the client's address. It is invalid for an idler or a Unix socket.
 func (c *ConnStats) ClientAddr() netip.Addr { return inet.Canonical(c.client) }
@@ -99,14 +104,13 @@ type ServiceStats struct {
 	AcceptPauses uint64 // times that accepting had to wait for descriptors or memory
 }
 
-// Servers returns the statistics of a service's servers, in list order.
+// Servers returns the statistics of a service's servers, in list order. Conns includes Leftovers.
 func (p *Proxy) Servers(service string) []ServerStats {
 	f := p.frontend(service)
 	if f == nil {
 		return nil
 	}
-	countTraffic(p.engine, f)
-	return f.backend.ServerStats()
+	return p.engine.serverStats(f)
 }
 
 // SpecialServers returns the statistics of a service's emergency and abuse server.

@@ -32,6 +32,7 @@ type testProxy struct {
 	mu      sync.Mutex // one change at a time
 	*Proxy
 	stop     func() error // ends Run
+	local    Local        // guarded by mu
 	dialsTLS bool
 	conns    int // connection slots, if not as in the state, where they are never few
 }
@@ -70,7 +71,7 @@ func newSmall(t testing.TB, opts Options, conns int, servers ...string) *testPro
 // newUnstartedProxy is newTestProxy without Run.
 func newUnstartedProxy(t testing.TB, opts Options, conns int, servers ...string) *testProxy {
 	t.Helper()
-	s := &testProxy{t: t, machine: state.New(), conns: conns}
+	s := &testProxy{t: t, machine: state.New(), conns: conns, local: Local{Virtual: opts.Virtual}}
 	if opts.Loops == 0 {
 		opts.Loops = 1
 	}
@@ -93,6 +94,20 @@ func newUnstartedProxy(t testing.TB, opts Options, conns int, servers ...string)
 		s.server(i, at, nil)
 	}
 	return s
+}
+
+func (s *testProxy) Prepare(v *state.View) error   { return s.Proxy.Prepare(v, s.local) }
+func (s *testProxy) Configure(v *state.View) error { return s.Proxy.Configure(v, s.local) }
+
+// setLocal applies the present view with other local settings.
+func (s *testProxy) setLocal(l Local) {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.local = l
+	if err := s.Configure(s.view()); err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 // leave leaves so few places from the next change on.

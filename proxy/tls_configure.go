@@ -106,27 +106,22 @@ func (p *Proxy) certsFor(id certsKey) *certs.Store {
 	return nil
 }
 
-// configureTLS applies a service's TLS settings. If the certificates cannot be loaded, a service
-// that had TLS keeps its old ones, and any other rejects its clients. The caller holds mu.
-func (p *Proxy) configureTLS(f *frontend, sv *state.Service, issued *Issued) error {
+// loadTLS returns a service's certificates; nil without TLS. If they cannot be loaded, a service that had
+// TLS keeps its old ones, and any other rejects its clients. The caller holds mu.
+func (p *Proxy) loadTLS(f *frontend, sv *state.Service, issued *Issued) (t *certs.Store, err error) {
 	if !sv.TLS.Enabled() {
-		f.tls.Store(nil)
-		return nil
+		return nil, nil
 	}
-	t, err := p.certsFor(certsKeyOf(sv)), error(nil)
-	if t == nil {
+	if t = p.certsFor(certsKeyOf(sv)); t == nil {
 		t, err = certs.New(p.log, sv, &p.ticketRing, p.currentCerts(sv))
 	}
 	if err != nil {
-		if old := f.tls.Load(); old == nil {
-			f.tls.Store(certs.NewRejecting(p.log, sv, &p.ticketRing))
+		if t, err = f.tls.Load(), withServiceName(sv, err); t == nil {
+			t = certs.NewRejecting(p.log, sv, &p.ticketRing)
 		}
-		f.tls.Load().SetIssued(issued.Certificates, issued.TLSChallenges)
-		return withServiceName(sv, err)
 	}
 	t.SetIssued(issued.Certificates, issued.TLSChallenges)
-	f.tls.Store(t)
-	return nil
+	return t, err
 }
 
 // FirstToExpire returns the one of a service's certificates that expires first; nil if it has none.

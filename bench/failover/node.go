@@ -204,7 +204,7 @@ func front(ctx context.Context, n *cluster.Node, server netip.AddrPort, wg *sync
 		return "", err
 	}
 	p := proxy.New(proxy.Options{Propose: n.Propose})
-	if err := p.Configure(n.View()); err != nil {
+	if err := p.Configure(n.View(), proxy.Local{}); err != nil {
 		return "", err
 	}
 	wg.Go(func() { _ = p.Run(ctx) }) // its end is seen by who connects
@@ -216,7 +216,7 @@ func front(ctx context.Context, n *cluster.Node, server netip.AddrPort, wg *sync
 func follow(ctx context.Context, n *cluster.Node, p *proxy.Proxy) {
 	for {
 		changed := n.Watch()
-		_ = p.Configure(n.View()) // the listener does not change
+		_ = p.Configure(n.View(), proxy.Local{}) // the listener does not change
 		select {
 		case <-changed:
 		case <-ctx.Done():

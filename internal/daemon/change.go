@@ -22,6 +22,7 @@ func (d *daemon) Change(ctx context.Context, by string, ops []state.Op, local fu
 		return err
 	}
 	defer opened.Discard()
+	defer d.expectLocal(&next)()
 	if len(ops) > 0 {
 		if err := d.changeState(ctx, by, ops, forced); err != nil {
 			return err
@@ -65,7 +66,7 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 	if err = errors.Join(err, res.Err); err != nil && d.hasListeners() {
 		d.change.Lock()
 		defer d.change.Unlock()
-		_ = d.proxy.Prepare(d.revisions.WithFiles(d.host.files(d.state.View()))) // closes what was opened for the change
+		_ = d.proxy.Prepare(d.revisions.WithFiles(d.host.files(d.state.View())), d.proxyLocal()) // closes what was opened for the change
 	}
 	if err != nil {
 		return err
@@ -83,7 +84,7 @@ func (d *daemon) checkChange(ctx context.Context, c state.Command) (state.Comman
 	if err != nil || !d.hasListeners() {
 		return c, err
 	}
-	return c, d.proxy.Prepare(d.host.files(view))
+	return c, d.proxy.Prepare(d.host.files(view), d.proxyLocal())
 }
 
 // previewChange returns a command as it would be committed, and the validated settings after it.

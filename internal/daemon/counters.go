@@ -19,6 +19,10 @@ func (d *daemon) Counters(m metrics.Sink) {
 	m.Gauge("process_buffer_bytes", buffers.Bytes, "Memory for data that waits for slow readers, including that in their sockets.")
 	m.Gauge("process_buffer_bytes_max", buffers.MaxBytes, "Memory available for such data.")
 	m.Counter("process_buffer_resets", buffers.Resets, "Stalled connections that were reset because that memory was used up.")
+	m(metrics.Figure{
+		Name: "process_longest_pause_us", Value: d.proxy.LongestPause().Microseconds(), Kind: metrics.Gauge,
+		Help: "Longest time for which a change of settings has held up traffic.", Metric: "process_longest_pause_seconds", Unit: 1e-6,
+	})
 	if n, ok := d.predecessorConns(); ok {
 		m.Gauge("process_before_connections", n, "Connections that the old process still has after an upgrade.")
 	}

@@ -67,7 +67,7 @@ func TestManualHasEveryCounter(t *testing.T) {
 		t.Fatal(r.Err)
 	}
 	p := proxy.New(proxy.Options{})
-	if err := p.Configure(machine.View()); err != nil {
+	if err := p.Configure(machine.View(), proxy.Local{}); err != nil {
 		t.Fatal(err)
 	}
 	for reason := range p.Stats("").Refused {

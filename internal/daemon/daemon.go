@@ -92,7 +92,8 @@ type daemon struct {
 	local atomic.Pointer[config.Local] // never changed, only replaced, under change
 
 	// change is held while a change is checked or applied, never while waiting for other nodes.
-	change sync.Mutex
+	change   sync.Mutex
+	expected []*config.Local // see expectLocal; guarded by change
 
 	// reloadMu is held through a reload or revert, including the wait for other nodes, so that
 	// readings of the file are applied in order. No other command takes it.

@@ -87,7 +87,7 @@ func (d *daemon) applyState() error {
 func (d *daemon) configureDataPlane(v *state.View) error {
 	local := d.local.Load()
 	d.hooks.dropPorts(kernelDropPorts(local, v))
-	err := d.proxy.Configure(d.revisions.WithFiles(d.host.files(v)))
+	err := d.proxy.Configure(d.revisions.WithFiles(d.host.files(v)), d.proxyLocal())
 	var all []direct.Service
 	for _, s := range v.Services {
 		if c, ok := directService(local, s); ok && d.proxy.DirectServers(&c) {

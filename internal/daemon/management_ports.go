@@ -47,7 +47,7 @@ func (d *daemon) openPorts(ctx context.Context, seed state.Command, local *confi
 	if !d.hasListeners() {
 		return nil
 	}
-	err = privileges.ExplainLowPort(view, d.proxy.Prepare(d.revisions.WithFiles(d.host.files(view))))
+	err = privileges.ExplainLowPort(view, d.proxy.Prepare(d.revisions.WithFiles(d.host.files(view)), d.proxyLocal()))
 	if err != nil && d.startsDespiteErrors() {
 		d.log.Warn("cannot prepare the stored settings", "err", err)
 		return nil

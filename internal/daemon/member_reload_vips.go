@@ -102,7 +102,6 @@ func (m *member) switchToFileVIPs(ctx context.Context) (missing []string, err er
 // useVIPs makes services with a bare port listen on vips.
 func (m *member) useVIPs(vips []config.VIP) {
 	m.setLocal(func(l *config.Local) { l.VIPs = vips })
-	m.proxy.SetVirtual(virtualAddrs(m.local.Load()))
 	m.configure()
 }
 

@@ -84,8 +84,6 @@ func (d *daemon) reloadOps(ctx context.Context, file reload.Input, now reload.St
 // settings and ports. The notes say what stays unchanged.
 func (d *daemon) applyFile(ctx context.Context, by string, file reload.Input, forced bool) (notes []string, err error) {
 	plan := file.Plan
-	// A new server is checked as soon as it is in the state, and needs its password by then.
-	d.proxy.AllowPasswords(slices.Concat(d.local.Load().PasswordUses, plan.Local.PasswordUses))
 	before := d.state.View()
 	unmerged, err := d.mergeFile(ctx, by, file, forced)
 	if err != nil {

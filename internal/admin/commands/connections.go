@@ -34,39 +34,48 @@ func (h *Handler) connections(ctx context.Context, r request) error {
 	case "server":
 		match = func(c *proxy.ConnStats) bool { return c.Server == index }
 	}
+	leftover := func(c *proxy.ConnStats) bool { return !r.namesService() && match(c) }
+	if asked.Of == "server" {
+		leftover = h.Proxy.ToServer(services[0].Name, index)
+	}
 	others := h.askOthers(ctx, r, h.standbysServe(services...))
 	if asked.Close {
-		n := 0
+		n := h.Proxy.CloseLeftovers(leftover)
 		for _, s := range services {
 			n += h.Proxy.CloseConnections(s.Name, match)
 		}
 		h.Log.Info("connections closed", asked.Of, asked.Which, "connections", n, "by", r.by)
 		fmt.Fprintf(r.w, "closed %d\n", n+others.closed)
 	} else {
-		h.writeConnections(r, services, match, others)
+		h.writeConnections(r, services, match, leftover, others)
 	}
 	writeSilent(r.w, others.silent)
 	h.writeStandbyNote(r.w)
 	return nil
 }
 
-func (h *Handler) writeConnections(r request, services []*state.Service, match func(*proxy.ConnStats) bool, others otherReplies) {
+func (h *Handler) writeConnections(r request, services []*state.Service, match, leftover func(*proxy.ConnStats) bool, others otherReplies) {
 	// Those of other nodes come first: an operator waits for them, and the limit must not hide them.
 	listed := others.connections[:min(len(others.connections), maxConnections)]
 	r.w.WriteString(strings.Join(listed, ""))
 	left, more := maxConnections-len(listed), others.more+len(others.connections)-len(listed)
-	for _, s := range services {
-		conns, all := h.Proxy.MatchingConnections(s.Name, match, left)
+	write := func(numbers state.Numbers, conns []proxy.ConnStats, all int) {
 		for i := range conns {
 			c := &conns[i]
 			client := clientText(c.ClientAddr())
 			if client == "" {
 				client = "-" // on a Unix socket
 			}
-			fmt.Fprintf(r.w, "connection %d service %s client %s server %s state %s%s\n", c.Slot, s.Name, client, slotText(s.Numbers.Of(c.Server)), connText(c), waitText(c))
+			fmt.Fprintf(r.w, "connection %d service %s client %s server %s state %s%s\n", c.Slot, c.Service(), client, slotText(numbers.Of(c.Server)), connText(c), waitText(c))
 		}
 		left -= len(conns)
 		more += all - len(conns)
+	}
+	conns, all := h.Proxy.Leftovers(leftover, left)
+	write(nil, conns, all)
+	for _, s := range services {
+		conns, all := h.Proxy.MatchingConnections(s.Name, match, left)
+		write(s.Numbers, conns, all)
 	}
 	switch {
 	case more > 0:

@@ -40,6 +40,11 @@ func (l *Lists) Compile(view *state.View, g *Countries) *Lists {
 	return next
 }
 
+// SameEntries reports whether l was compiled from old without a change, except for bans. old may be nil.
+func (l *Lists) SameEntries(old *Lists) bool {
+	return old != nil && l.numbered == old.numbered && maps.Equal(l.named, old.named)
+}
+
 // Permits reports whether a client is permitted, like (*state.View).Permits but without a linear
 // scan.
 func (l *Lists) Permits(which state.List, client netip.Addr) bool {
@@ -202,6 +207,9 @@ func (m *maskTable) add(addr netip.Addr, r rule) {
 
 // permits reports whether the list lets the client in.
 func (l *list) permits(client netip.Addr, g *Countries) bool {
+	if len(l.entries) == 0 { // each request of a service without lists comes here
+		return l.defaultPermit
+	}
 	_, permit := l.decide(client, g)
 	return permit
 }

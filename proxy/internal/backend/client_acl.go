@@ -37,6 +37,15 @@ func (s *Service) DeniedByACL(client netip.Addr) bool {
 	return cfg.abuse == nil && !cfg.passesClientACL(inet.Canonical(client))
 }
 
+// Admits reports whether client_acl and the server's own list let a client use v.
+func (s *Service) Admits(v *Server, client netip.Addr) bool {
+	cfg, client := s.config.Load(), inet.Canonical(client)
+	if cfg.passesClientACL(client) == (v.index == state.Abuse) {
+		return false
+	}
+	return v.index < 0 || cfg.isRemoved(v) || cfg.acls.Permits(cfg.slots[v.index].acl, client)
+}
+
 // Permits reports whether one of the access lists that Configure was given permits an address.
 func (s *Service) Permits(list state.List, client netip.Addr) bool {
 	return s.config.Load().acls.Permits(list, inet.Canonical(client))

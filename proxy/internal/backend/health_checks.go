@@ -76,7 +76,8 @@ func (h *Monitor) Update() {
 
 // mayRun reports whether this node may make the checks of a service.
 func (h *Monitor) mayRun(cfg *serviceConfig) bool {
-	return cfg.check == nil || cfg.check.Program() == "" || slices.Contains(h.programs, cfg.check.Program())
+	allowed := h.programs.Load()
+	return cfg.check == nil || cfg.check.Program() == "" || allowed != nil && slices.Contains(*allowed, cfg.check.Program())
 }
 
 // healthPort returns the health_port for v, or 0. It must agree with the port that login allows.

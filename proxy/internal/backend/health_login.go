@@ -10,12 +10,6 @@ import (
 // with the reason why it is withheld.
 type Passwords map[state.PasswordUse]health.Login
 
-// AllowPasswords sets the passwords that this node's checks may send, and where.
-func (h *Monitor) AllowPasswords(p Passwords) {
-	h.passwords.Store(&p)
-	h.Update()
-}
-
 // login returns who the checks of v log in as. Without its password the user is left out too,
 // because refused logins may lock the account.
 func (h *Monitor) login(cfg *serviceConfig, v *Server) health.Login {

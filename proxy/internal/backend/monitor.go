@@ -53,10 +53,10 @@ type Monitor struct {
 	scheduler      *health.Monitor[checkedServer]
 	retrier        *retrier
 	transitionHook transitionHook
+	programs       atomic.Pointer[[]string] // see Allow; nil: none
 	passwords      atomic.Pointer[Passwords]
 
 	mu       sync.Mutex               // serializes Update; guards the rest
-	programs []string                 // check programs that this node may run
 	withheld map[checkedServer]string // why checks lack their password, as of the last Update
 }
 
@@ -81,12 +81,11 @@ func (h *Monitor) served() []*Service {
 	return slices.DeleteFunc(h.opts.Services(), func(s *Service) bool { return !h.serves(s) || !s.prober.HasClients() })
 }
 
-// AllowPrograms sets the programs that this node may run as health checks.
-func (h *Monitor) AllowPrograms(files []string) {
-	h.mu.Lock()
-	h.programs = files
-	h.mu.Unlock()
-	h.Update()
+// Allow sets the programs that this node may run as health checks, and the passwords that its checks
+// may send. It does not block. Call Update afterwards.
+func (h *Monitor) Allow(programs []string, passwords Passwords) {
+	h.programs.Store(&programs)
+	h.passwords.Store(&passwords)
 }
 
 // StopChecks ends all health checks, until the next Update.

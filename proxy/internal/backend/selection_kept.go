@@ -87,7 +87,7 @@ func (s *Service) AwaitLeaving(ctx context.Context) bool {
 	}
 }
 
-// noteLeaving wakes AwaitLeaving if there is a reason. Only Configure may call it.
+// noteLeaving wakes AwaitLeaving if there is a reason. Only Change.Finish may call it.
 func (s *Service) noteLeaving(cfg *serviceConfig, now state.Time) {
 	found := len(s.removed) > 0
 	for slot := range cfg.allSlots() {

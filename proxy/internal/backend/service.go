@@ -52,8 +52,8 @@ func proposeNothing(context.Context, state.Command) (state.Result, error) {
 }
 
 // Service is the runtime state of a state.Service: it selects servers for clients and holds what
-// only this node knows. All methods but Configure are safe for concurrent use and hold no lock for
-// long.
+// only this node knows. All methods but Configure and Build are safe for concurrent use and hold no
+// lock for long.
 type Service struct {
 	name string
 	log  *slog.Logger
@@ -98,7 +98,7 @@ type Service struct {
 	queue        clientQueue
 	portWarnings tally.LogLimiter // of warnings that local ports have run out
 
-	// For Configure, which has one caller at a time.
+	// For one Change at a time.
 	removed []*Server // no longer in a slot, but still with connections
 }
 
@@ -128,6 +128,7 @@ type serviceConfig struct {
 type serverSlot struct {
 	server     *Server
 	usable     bool
+	inherited  bool // the server was there before this configuration
 	soft, hard int
 	weight     int
 	prio       int
@@ -186,9 +187,24 @@ func (s *Service) Run(ctx context.Context) {
 	wg.Wait()
 }
 
-// Configure applies sv, a service of view; l is the view's compiled access lists. Calls must not
-// overlap. Established connections are unaffected.
+// Configure builds, publishes and finishes a Change.
 func (s *Service) Configure(view *state.View, sv *state.Service, l *acl.Lists) {
+	c := s.Build(view, sv, l)
+	c.Publish()
+	c.Finish()
+}
+
+// A Change is a service's next configuration. Call Publish and then Finish before the next Build.
+type Change struct {
+	service  *Service
+	cfg, old *serviceConfig
+	left     map[serverKey]*Server // those that have no slot in cfg
+	marked   markOrigin
+}
+
+// Build compiles sv, a service of view, and carries its clients over; l is the view's compiled access
+// lists. Selection does not see the result yet.
+func (s *Service) Build(view *state.View, sv *state.Service, l *acl.Lists) *Change {
 	old := s.config.Load()
 	s.affinity.Configure(view, sv)
 	cfg := &serviceConfig{Service: sv, acls: l, algorithm: balance.MethodOf(&sv.Settings), equalWeights: true, check: configureCheck(s.log, sv), verdicts: &s.verdicts, pending: &s.pending}
@@ -198,12 +214,10 @@ func (s *Service) Configure(view *state.View, sv *state.Service, l *acl.Lists) {
 	cfg.patience = cmp.Or(s.patience, ConnectTimeout(&sv.Settings))
 	servers := s.existingServers(old)
 	marked := markOrigin{ambiguous: view.Level() < 3, now: s.reporter.clock.At(time.Now())}
-	s.uncheckReturning(cfg, old, marked.now)
 	duplicates := map[uint64]uint64{}
 	cfg.slots = make([]serverSlot, len(sv.Servers))
 	for i := range sv.Servers {
 		cfg.slots[i] = s.newSlot(servers, i, &sv.Servers[i], marked)
-		cfg.slots[i].server.number.Store(int32(sv.Numbers.Of(i)))
 		cfg.equalWeights = cfg.equalWeights && sv.Servers[i].Weight == 0
 		cfg.hasBackups = cfg.hasBackups || sv.Servers[i].Backup != state.BackupOff
 		// The same address in two slots is two servers, also for the hash.
@@ -221,14 +235,36 @@ func (s *Service) Configure(view *state.View, sv *state.Service, l *acl.Lists) {
 	}
 	cfg.emergency = s.specialSlot(servers, state.Emergency, sv.Emergency, marked)
 	cfg.abuse = s.specialSlot(servers, state.Abuse, sv.Abuse, marked)
-	s.uncheckNew(cfg, old)
+	return &Change{s, cfg, old, servers, marked}
+}
+
+// Publish puts the settings and the servers' states into force. It does not block. Established
+// connections are unaffected.
+func (c *Change) Publish() {
+	s, cfg := c.service, c.cfg
+	s.uncheckReturning(cfg, c.old, c.marked.now)
+	for slot := range cfg.allSlots() {
+		v := slot.server
+		if v.index >= 0 {
+			v.number.Store(int32(cfg.Numbers.Of(v.index)))
+		}
+		if slot.inherited && v.updateFrom(cfg.Server(v.index), c.marked) {
+			s.reporter.queue(v)
+		}
+	}
+	s.uncheckNew(cfg, c.old)
 	s.config.Store(cfg)
 	s.updateAllDownPolicy()
+}
+
+// Finish announces what has changed, and serves the queue.
+func (c *Change) Finish() {
+	s, cfg, old, marked := c.service, c.cfg, c.old, c.marked
 	s.syncTransitions(cfg, old)
 	s.notePresences(cfg, old, marked.now)
 	s.serveQueue(math.MaxInt)
 	s.removed = s.removed[:0]
-	for _, v := range servers {
+	for _, v := range c.left {
 		if v.conns.Load() > 0 {
 			s.removed = append(s.removed, v)
 		}
@@ -275,17 +311,12 @@ func (s *Service) existingServers(old *serviceConfig) map[serverKey]*Server {
 // newSlot builds slot i. If existing has a server with the same key, it takes and reuses it.
 func (s *Service) newSlot(existing map[serverKey]*Server, i int, srv *state.Server, marked markOrigin) serverSlot {
 	id := serverKeyOf(i, srv)
-	v := existing[id]
-	if v == nil {
+	v, inherited := existing[id]
+	if delete(existing, id); !inherited {
 		v = newServer(id, srv, marked)
-	} else {
-		delete(existing, id)
-		if v.updateFrom(srv, marked) {
-			s.reporter.queue(v)
-		}
 	}
 	return serverSlot{
-		server: v, usable: srv.Usable(), soft: srv.Soft, hard: srv.Hard,
+		server: v, inherited: inherited, usable: srv.Usable(), soft: srv.Soft, hard: srv.Hard,
 		weight: srv.Weight, prio: srv.Prio, backup: srv.Backup, acl: srv.ACL, key: v.key(),
 	}
 }

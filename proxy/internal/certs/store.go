@@ -28,6 +28,7 @@ type Store struct {
 
 	main        *certList // of ssl_certificate; nil: none could be loaded
 	certsByName cache
+	trust       clientTrust
 	issued      atomic.Pointer[issuedNames] // nil: none
 }
 
@@ -54,6 +55,7 @@ func New(log *slog.Logger, sv *state.Service, keys *Tickets, previous *Store) (*
 		return nil, err
 	}
 	t.main = main
+	t.RefreshTrust()
 	return t, nil
 }
 
@@ -65,6 +67,9 @@ func NewRejecting(log *slog.Logger, sv *state.Service, keys *Tickets) *Store {
 	t.Config.GetConfigForClient = t.configForClient
 	return t
 }
+
+// Settings returns those for which the store was made.
+func (t *Store) Settings() state.TLS { return t.set }
 
 // Serves reports whether it has the certificates that these settings name.
 func (t *Store) Serves(settings *state.TLS, stored *state.Files) bool {

@@ -1,0 +1,134 @@
+package proxy
+
+import (
+	"slices"
+
+	"pen/proxy/internal/certs"
+	"pen/proxy/internal/route"
+	"pen/state"
+)
+
+// A connection belongs to its listener, and asks it for its service at each request. So a request on
+// a kept connection gets the answer that a new connection would. A few settings apply only when a
+// connection begins. If those have changed, the client stays where it was, and is asked to reconnect:
+// moving it could bypass a client certificate.
+
+// terms are the settings under which a service's connections begin. They are immutable, and are
+// replaced only if they change, so a request compares one pointer.
+type terms struct {
+	service *frontend
+	routes  *route.Table // see arrival.mayBypass
+	ended   bool         // new clients no longer come to this service in this process
+
+	proxyIn state.List
+	proxies []state.ACLEntry // of that list
+	auth    authTerms
+	wire    wireTerms
+}
+
+// authTerms say what a client has to prove.
+type authTerms struct {
+	tls    bool
+	client state.ClientCertificate
+	cas    certs.Digest
+	byName bool // see boundName
+}
+
+// wireTerms say how a client's bytes are read.
+type wireTerms struct {
+	protocol      state.Protocol
+	http, dummy   bool
+	forwarded     state.Forwarded
+	alpn, ciphers string
+	versions      state.TLSVersions
+}
+
+// newTerms returns the terms of f with these settings. store and r may be nil.
+func newTerms(f *frontend, view *state.View, s *state.Settings, store *certs.Store, r *router) *terms {
+	t := &terms{
+		service: f, ended: s.Listen.Text == "", proxyIn: s.ProxyIn,
+		wire: wireTerms{protocol: s.Protocol, http: s.HTTP.Heads, dummy: s.Dummy, forwarded: s.HTTP.Forwarded, alpn: s.ALPN},
+	}
+	if r != nil {
+		t.routes = r.table
+	}
+	if list := view.List(s.ProxyIn); list != nil {
+		t.proxies = list.Entries
+	}
+	if store != nil {
+		set := store.Settings() // the former ones, if the files of s could not be loaded
+		t.auth = authTerms{true, set.Client, store.ClientCAs(), set.Client != state.ClientCertificateOff && set.SNIPath != ""}
+		t.wire.ciphers, t.wire.versions = set.Ciphers, set.Versions
+	}
+	return t
+}
+
+func (t *terms) trustsSameProxies(o *terms) bool {
+	return t.proxyIn == o.proxyIn && slices.Equal(t.proxies, o.proxies)
+}
+
+// agree reports whether a connection begins in the same way under both.
+func (t *terms) agree(o *terms) bool {
+	return t.ended == o.ended && t.auth == o.auth && t.wire == o.wire && t.trustsSameProxies(o)
+}
+
+// endTerms makes f's clients reconnect, unless another service has taken their listener. The caller
+// holds the proxy's lock.
+func (f *frontend) endTerms() {
+	t := *f.terms.Load()
+	t.ended = true
+	f.terms.Store(&t)
+}
+
+// arrival is where a client was accepted, and under which terms. The streams of an HTTP/2 client share
+// that of their connection.
+type arrival struct {
+	listener *listener // nil: a UDP flow, an idler, or an inherited connection
+	terms    *terms
+	stale    bool  // the client must reconnect
+	late     uint8 // requests that were routed since, see isOverdue
+}
+
+// arriveAt returns the arrival of a client that ln has just accepted.
+func arriveAt(ln *listener) arrival {
+	t := ln.terms()
+	return arrival{listener: ln, terms: t, stale: t.ended}
+}
+
+// terms returns those of the service that has ln, or that had it last.
+func (ln *listener) terms() *terms { return ln.frontend.Load().terms.Load() }
+
+// renew gives a client the present terms if it has sent no more than a PROXY header.
+func (a *arrival) renew() {
+	if now := a.listener.terms(); now != a.terms && !now.ended && now.trustsSameProxies(a.terms) {
+		*a = arriveAt(a.listener)
+	}
+}
+
+// entry returns the service that has the client's listener now. If that has other terms, a becomes
+// stale, and keeps its last service.
+func (a *arrival) entry() *frontend {
+	if now := a.listener.terms(); now != a.terms && !a.stale {
+		if a.stale = !now.agree(a.terms); !a.stale {
+			a.terms = now
+		}
+	}
+	return a.terms.service
+}
+
+// mayBypass reports whether a stale client could take a route that was made for clients who have
+// proved more than it has.
+func (a *arrival) mayBypass() bool {
+	now := a.terms.service.terms.Load()
+	return now.routes != nil && now.routes != a.terms.routes && now.auth != a.terms.auth && now.auth.client != state.ClientCertificateOff
+}
+
+// maxLate allows for the steps of a login, and for requests that are routed twice.
+const maxLate = 8
+
+// isOverdue counts a request of a stale HTTP/1 client, and reports whether it has had enough. A
+// response that precedes the end of its request cannot ask for a close, and a client can arrange that.
+func (a *arrival) isOverdue() bool {
+	a.late = min(a.late, maxLate) + 1
+	return a.late > maxLate
+}

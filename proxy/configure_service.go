@@ -1,0 +1,127 @@
+package proxy
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"pen/internal/base/wait"
+	"pen/proxy/internal/backend"
+	"pen/proxy/internal/certs"
+	"pen/state"
+)
+
+// frontendFor returns the frontend of sv: f if that is the same service, or else a new one. The default
+// service cannot be removed, so being emptied counts as that.
+func (p *Proxy) frontendFor(f *frontend, view *state.View, sv *state.Service) *frontend {
+	unused := view.IsUnusedDefault(sv)
+	if f == nil || f.id != sv.ID || unused && !f.unused {
+		f = &frontend{name: sv.Name, id: sv.ID, log: p.log, fullSignal: wait.NewSignal(), verifiesClients: wait.NewSignal()}
+		f.idlers.wakeup = wait.NewSignal()
+		f.backend = backend.New(sv, backend.Options{
+			Log: p.log, Clock: p.opts.Clock, Propose: p.opts.Propose,
+			Monitor: p.health, Prober: prober{p, f}, Silence: p.opts.silence, Patience: p.opts.patience,
+		})
+		f.limitClients(sv, p.engine) // before its first client
+	}
+	f.unused = unused
+	return f
+}
+
+// builtService is a service's next configuration. No client sees it before publish.
+type builtService struct {
+	frontend   *frontend
+	spec       *state.Service
+	old        *state.Settings // nil: the service is new
+	servers    *backend.Change
+	protocols  *[]string
+	terms      *terms
+	tls        *certs.Store
+	router     *router
+	rules      *httpRules
+	files      loadedFiles
+	challenges map[string]string // see Issued.HTTPChallenges
+	routedTo   bool
+}
+
+// buildService does all for sv that may block or fail, except for its listeners. The result is usable
+// despite an error. The caller holds mu.
+func (p *Proxy) buildService(view *state.View, sv *state.Service, all map[string]*frontend, issued *Issued) (*builtService, error) {
+	f := all[sv.Name]
+	f.connNumbers.grow(sv.ConnMax)
+	store, tlsErr := p.loadTLS(f, sv, issued)
+	files, filesErr := p.files.load(f, &sv.Settings)
+	b := &builtService{
+		frontend: f, spec: sv, old: f.settings.Load(), tls: store, files: files, challenges: issued.HTTPChallenges,
+		servers:   f.backend.Build(view, sv, p.acls),
+		protocols: new(clientProtocols(&sv.Settings, view.Level())),
+		router:    newRouter(view, sv.Routes, all, f.router.Load()),
+		rules:     newHTTPRules(sv),
+	}
+	b.terms = newTerms(f, view, &sv.Settings, store, b.router)
+	b.terms.ended = b.terms.ended || p.handedOver
+	if old := f.terms.Load(); old != nil && old.agree(b.terms) && old.routes == b.terms.routes {
+		b.terms = old
+	}
+	return b, errors.Join(tlsErr, filesErr)
+}
+
+// changesSettings reports whether b changes more than what has been observed of the servers.
+func (b *builtService) changesSettings() bool {
+	if b.old == nil {
+		return true
+	}
+	f, sv, old := b.frontend, b.spec, b.frontend.backend.Spec()
+	for i := state.Abuse; i < max(len(old.Servers), len(sv.Servers)); i++ {
+		if serverSettings(old.Server(i)) != serverSettings(sv.Server(i)) {
+			return true
+		}
+	}
+	return old.Settings != sv.Settings || old.Files != sv.Files || !maps.Equal(old.Routes, sv.Routes) || !slices.Equal(old.Headers, sv.Headers) ||
+		b.terms != f.terms.Load() || b.tls != f.tls.Load() || !slices.Equal(f.listeners, f.listenersInUse())
+}
+
+// serverSettings returns a server without its failures. srv may be nil.
+func serverSettings(srv *state.Server) (s state.Server) {
+	if srv != nil {
+		s = *srv
+		s.FailedAt, s.Down, s.Silent = 0, state.Down{}, state.Down{}
+	}
+	return s
+}
+
+// publish only stores what was built.
+func (b *builtService) publish() {
+	f := b.frontend
+	b.servers.Publish()
+	f.settings.Store(&b.spec.Settings)
+	f.protocols.Store(b.protocols)
+	f.terms.Store(b.terms)
+	f.tls.Store(b.tls)
+	f.router.Store(b.router)
+	f.httpRules.Store(b.rules)
+	f.routedTo.Store(b.routedTo)
+	f.setHTTPChallenges(b.challenges)
+	f.useFiles(b.files)
+	f.openListeners.Store(new(f.listeners))
+	for _, ln := range f.listeners {
+		ln.frontend.Store(f)
+	}
+}
+
+// finish applies the published settings to the service's open connections and its queue.
+func (b *builtService) finish(e *engine) {
+	f, old, sv := b.frontend, b.old, b.spec
+	b.servers.Finish()
+	f.limitClients(sv, e)
+	if old != nil && (old.Idle != sv.Idle || old.Protocol != sv.Protocol || old.Timeout != sv.Timeout) {
+		e.resetTimers(f)
+	}
+	if old != nil && sv.Survive && !old.Survive {
+		e.nominateAll(f)
+	}
+	if b.tls.VerifiesClients() {
+		f.verifiesClients.Send()
+	}
+	f.idlers.wakeup.Send()
+}

@@ -1,0 +1,90 @@
+package certs
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"pen/proxy/internal/files"
+	"pen/state"
+)
+
+// Digest identifies a set of CAs by their contents.
+type Digest = [sha256.Size]byte
+
+// clientTrust follows the CA files of a store that verifies clients.
+type clientTrust struct {
+	named atomic.Pointer[Digest] // of the CA files in ssl_sni_path, which handshakes load only on demand
+
+	mu     sync.Mutex // held while the files are checked; guards stamps
+	stamps []files.Stamp
+}
+
+// VerifiesClients reports whether clients are asked for certificates. t may be nil.
+func (t *Store) VerifiesClients() bool {
+	return t != nil && t.main != nil && t.set.Client != state.ClientCertificateOff
+}
+
+// ClientCAs identifies the CAs by which clients are verified now. It reads no file. t may be nil.
+func (t *Store) ClientCAs() Digest {
+	if !t.VerifiesClients() {
+		return Digest{}
+	}
+	all := [][]byte{t.trust.named.Load()[:]}
+	for _, w := range t.listed().all {
+		all = append(all, w.loaded.Load().trust[:])
+	}
+	return digestOf(all)
+}
+
+// digestOf ignores order and repetitions.
+func digestOf(all [][]byte) Digest {
+	slices.SortFunc(all, bytes.Compare)
+	return sha256.Sum256(bytes.Join(slices.CompactFunc(all, bytes.Equal), nil))
+}
+
+// RefreshTrust reads the CAs for clients again if their files have changed. t may be nil.
+func (t *Store) RefreshTrust() {
+	if !t.VerifiesClients() {
+		return
+	}
+	t.trust.mu.Lock()
+	defer t.trust.mu.Unlock()
+	named := t.namedCAFiles()
+	common := sources{fsys: t.fsys, caFile: t.set.CAFile, caPath: t.set.CAPath}
+	stamps, first := files.Stamps(append(common.files(), named...)...), t.trust.named.Load() == nil
+	if !first {
+		if files.Same(stamps, t.trust.stamps) {
+			return
+		}
+		t.logNotReloaded(errors.Join(t.Reload()...)) // first, so that a client who reconnects meets the new CAs
+	}
+	var all [][]byte
+	for _, name := range named {
+		var b bundle
+		authorities, _, _ := readAuthorities(t.fsys, name) // a handshake for that name reports the error
+		b.setClientCAs(authorities)
+		all = append(all, fmt.Appendf(nil, "%q %x", filepath.Base(name), b.trust))
+	}
+	t.trust.stamps = stamps
+	t.trust.named.Store(new(digestOf(all)))
+}
+
+// namedCAFiles returns the CA files in ssl_sni_path.
+func (t *Store) namedCAFiles() (names []string) {
+	if t.set.SNIPath == "" {
+		return nil
+	}
+	entries, _ := t.fsys.ReadDir(t.set.SNIPath) // Inspect reports the error
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) == ".ca" {
+			names = append(names, filepath.Join(t.set.SNIPath, e.Name()))
+		}
+	}
+	return names
+}

@@ -1,0 +1,78 @@
+package proxy
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"pen/proxy/internal/backend"
+)
+
+// Relayed connections, tunnels and requests in progress outlive a service that is removed or renamed.
+// These leftovers count for every server that has the address of theirs, since an operator who waits
+// for a server to be free must wait for them too.
+
+// removedServices stands for all of them where connections are selected by their service.
+var removedServices = new(frontend)
+
+// endpoint identifies a server across services.
+type endpoint struct {
+	addr netip.AddrPort
+	path string
+}
+
+// endpointOf returns the zero value for nil.
+func endpointOf(v *backend.Server) endpoint {
+	if v == nil {
+		return endpoint{}
+	}
+	return endpoint{v.Addr(), v.Path()}
+}
+
+// ToServer returns a match for the connections, of any service, to the address of this server.
+func (p *Proxy) ToServer(service string, index int) func(*ConnStats) bool {
+	var at endpoint
+	if f := p.frontend(service); f != nil {
+		at = endpointOf(f.backend.Server(index))
+	}
+	return func(c *ConnStats) bool { return c.server != nil && endpointOf(c.server) == at }
+}
+
+// Leftovers is MatchingConnections for the services that have been removed. Server is the number that
+// the server had there.
+func (p *Proxy) Leftovers(match func(*ConnStats) bool, limit int) (conns []ConnStats, all int) {
+	conns, all = matchingConns(p.engine, removedServices, func(c *ConnStats) bool { return !c.Idler && match(c) }, limit)
+	for i, c := range conns {
+		conns[i].Server = c.frontend.backend.Spec().Numbers.Of(c.Server)
+	}
+	slices.SortFunc(conns, func(a, b ConnStats) int { return cmp.Or(cmp.Compare(a.Service(), b.Service()), a.Slot-b.Slot) })
+	return conns, all
+}
+
+// CloseLeftovers is CloseConnections for the services that have been removed.
+func (p *Proxy) CloseLeftovers(match func(*ConnStats) bool) int {
+	_, clients := endConns(p.engine, removedServices, match)
+	return clients
+}
+
+// serverStats returns the up-to-date statistics of f's servers, including leftovers.
+func (e *engine) serverStats(f *frontend) []ServerStats {
+	byLoop := callLoops(e, func(l *loop) map[endpoint]int {
+		leftovers := map[endpoint]int{}
+		l.conns.all(func(c *conn) {
+			if c.frontend == f {
+				(&loopConn{l, c}).countTraffic()
+			} else if c.server != nil && c.frontend.removed.Load() {
+				leftovers[endpointOf(c.server)]++
+			}
+		})
+		return leftovers
+	})
+	all := f.backend.ServerStats()
+	for _, leftovers := range byLoop {
+		for i := 0; len(leftovers) > 0 && i < len(all); i++ {
+			all[i].Conns += leftovers[endpointOf(f.backend.Server(i))]
+		}
+	}
+	return all
+}

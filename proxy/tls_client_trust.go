@@ -1,0 +1,38 @@
+package proxy
+
+import (
+	"context"
+	"time"
+
+	"pen/internal/base/wait"
+)
+
+// trustCheckEvery is how often the files that decide about client certificates are checked for changes.
+// Handshakes do that too, but a service whose clients keep their connections may have none.
+const trustCheckEvery = time.Second
+
+// watchClientTrust follows those files of f until ctx ends. It sleeps while f asks for no certificates.
+func (p *Proxy) watchClientTrust(ctx context.Context, f *frontend) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.verifiesClients:
+		}
+		for f.tls.Load().VerifiesClients() && wait.Sleep(ctx, trustCheckEvery) {
+			f.tls.Load().RefreshTrust() // without the lock, since it may wait for the disk
+			p.mu.Lock()
+			p.applyClientTrust(f)
+			p.mu.Unlock()
+		}
+	}
+}
+
+// applyClientTrust makes f's HTTP clients reconnect if it has read other CAs. The caller holds mu.
+func (p *Proxy) applyClientTrust(f *frontend) {
+	if t, cas := *f.terms.Load(), f.tls.Load().ClientCAs(); t.auth.cas != cas {
+		t.auth.cas = cas
+		f.terms.Store(&t)
+		p.engine.termsChanged.Send()
+	}
+}
