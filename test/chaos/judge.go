@@ -113,8 +113,11 @@ func clock(t time.Time) string { return t.Format("15:04:05.000") }
 // one. Where the observers themselves did not run for a part of it, it is void.
 func (v *verdict) held(required duty, s lab.Sight, limit time.Duration) {
 	gap := unheld(required.span, s.Answers)
+	if required.need == reunion {
+		limit += neighbourRetry + limit/2
+	}
 	switch {
-	case required.late:
+	case required.need == late:
 		limit += evidence
 		v.taken = max(v.taken, gap.length())
 	case gap.length() > v.worst.length():

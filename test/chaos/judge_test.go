@@ -252,6 +252,25 @@ func TestTwoClustersAreNoticed(t *testing.T) {
 	}
 }
 
+func TestOnlyAMajorityThatWasLostMayWaitForTheLastHolder(t *testing.T) {
+	w := newWorld(witness)
+	for i, step := range []struct {
+		do   func()
+		want need
+	}{
+		{func() { w.nodes[0].sure, w.nodes[1].sure, w.nodes[2].sure = true, true, true }, soon},
+		{func() { w.nodes[0].linked = false }, soon},
+		{func() { w.nodes[1].linked = false }, none},
+		{func() { w.nodes[1].linked = true }, reunion},
+		{func() { w.reunited = w.reunited.Add(-neighbourRetry) }, soon},
+	} {
+		w.note(step.do)
+		if got := w.phases[len(w.phases)-1].need; got != step.want {
+			t.Errorf("step %d: got %d, want %d", i, got, step.want)
+		}
+	}
+}
+
 func TestTwoNodes(t *testing.T) {
 	for name, c := range map[string]struct {
 		do   func(w *world)

@@ -36,6 +36,7 @@ func (w *world) markPair(now time.Time) {
 	case joined && !w.apart.IsZero():
 		if from := w.both(); now.After(from) {
 			w.doubt = append(w.doubt, span{from, now.Add(healing)})
+			w.reunited = now
 		}
 		w.apart = time.Time{}
 	}

@@ -18,6 +18,8 @@ type world struct {
 	outages   []*outage
 	illnesses []*illness
 	contacts  []contact
+	scattered bool      // three nodes have no majority that could hold the address
+	reunited  time.Time // when that last ended, or a partition in which both of two nodes held it
 
 	pair   bool
 	fast   bool // two nodes may have `timing fast`
@@ -68,8 +70,12 @@ type need uint8
 const (
 	none need = iota
 	soon
-	late // after one of two nodes has found out that it is alone
+	late    // after one of two nodes has found out that it is alone
+	reunion // after the winner of an election has waited for the last holder
 )
+
+// neighbourRetry is how long a kernel may take to find another node again after a cut.
+const neighbourRetry = time.Second
 
 func newWorld(c lineup) *world {
 	nodes := c.nodes()
@@ -115,12 +121,19 @@ func (w *world) mark() {
 	if w.pair {
 		w.markPair(p.since)
 	}
+	if w.scattered {
+		w.reunited = p.since
+	}
+	w.scattered = !w.pair && !w.needsHolder()
 	switch {
 	case w.busy > 0:
 	case w.pair:
 		p.need = w.pairNeed()
-	case w.needsHolder() && !w.illAndCut():
+	case !w.scattered && !w.illAndCut():
 		p.need = soon
+	}
+	if p.need == soon && p.since.Sub(w.reunited) < neighbourRetry {
+		p.need = reunion
 	}
 	w.phases = append(w.phases, p)
 }
@@ -189,7 +202,7 @@ func (s span) length() time.Duration { return s.to.Sub(s.from) }
 // duty is a span in which somebody had to hold the address.
 type duty struct {
 	span
-	late bool // it may take the time that one of two nodes needs
+	need need
 }
 
 // duties are the spans between two moments in which nothing changed and somebody had
@@ -207,7 +220,7 @@ func (w *world) duties(from, to time.Time) (all []duty) {
 			begin = from
 		}
 		if p.need != none && begin.Before(end) {
-			all = append(all, duty{span{begin, end}, p.need == late})
+			all = append(all, duty{span{begin, end}, p.need})
 		}
 	}
 	for len(w.phases) > 1 && w.phases[1].since.Before(to) {
