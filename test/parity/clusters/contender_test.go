@@ -164,7 +164,7 @@ func recipeFile(s *site, members []string) string {
 	}
 	servers := serverLines("server %s %s:8080\n")
 	file := fmt.Sprintf("%s%speers %s\n", parts[1], parts[2], strings.Join(members, " "))
-	plain := fmt.Sprintf("service plain\nlisten %s:%d\nhealth tcp\n%s", lab.VIP, tcpPort, servers)
+	plain := fmt.Sprintf("service plain\nlisten %s:%d\nretries 3\nhealth tcp\nhealth_fall 3\nhealth_fast_interval 2\n%s", lab.VIP, tcpPort, servers)
 	if s.source == surviving {
 		plain = "vip 10.0.1.10/24\n" + plain + "survive\n"
 	}
