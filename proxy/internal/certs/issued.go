@@ -1,10 +1,13 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/tls"
+	"crypto/x509"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 )
 
 // challengeProtocol is the ALPN protocol of the challenge tls-alpn-01 (RFC 8737).
@@ -22,8 +25,8 @@ type issuedConfig struct{ base, loaded *loadedCert }
 
 // issuedNames are those of a service. The map is immutable.
 type issuedNames struct {
-	byName map[string]*issuedName
-	first  *issuedName // with a certificate; nil: there is none
+	byName    map[string]*issuedName
+	certified []*issuedName // those with a certificate, in the order of the setting
 }
 
 // SetIssued installs the certificates of the names in the acme setting, and the responses to their
@@ -38,8 +41,8 @@ func (t *Store) SetIssued(certificates, challenges map[string]*tls.Certificate) 
 		if n == nil || n.cert != certificates[name] || n.challenge != challenges[name] {
 			n = &issuedName{cert: certificates[name], challenge: challenges[name]}
 		}
-		if all.byName[name] = n; all.first == nil && n.cert != nil {
-			all.first = n
+		if all.byName[name] = n; n.cert != nil {
+			all.certified = append(all.certified, n)
 		}
 	}
 	t.issued.Store(all)
@@ -74,20 +77,46 @@ func (t *Store) IsChallenge(conn *tls.Conn) bool {
 	return t.set.ACME != "" && conn.ConnectionState().NegotiatedProtocol == challengeProtocol
 }
 
-// withIssued returns base with the certificate that was issued for host, if there is one. The client
-// CAs stay those of the files. If base has no certificate either, the first issued one is the
-// default; without any the result is nil. file is base's name in ssl_sni_path, or empty.
-func (t *Store) withIssued(base *loadedCert, file, host string) *loadedCert {
-	all := t.issued.Load()
-	n := all.find(host)
-	if n == nil || n.cert == nil {
-		if base.leaf != nil {
-			return base
+// choose returns the name whose certificate a client gets for host, or nil if that of the files is
+// better. file is nil if they have none. A certificate that has not expired comes first, then one for
+// the very name, then an issued one.
+func (all *issuedNames) choose(host string, file *x509.Certificate) *issuedName {
+	now := time.Now()
+	isValid := func(n *issuedName) bool { return n != nil && !now.After(n.cert.Leaf.NotAfter) }
+	var expired *issuedName
+	_, domain, _ := strings.Cut(host, ".")
+	for _, name := range []string{host, "*." + domain} {
+		n := all.find(name)
+		if n != nil && n.cert == nil {
+			n = nil
 		}
-		if all == nil || all.first == nil {
+		switch {
+		case isValid(n):
+			return n
+		case file != nil && !now.After(file.NotAfter) && slices.Contains(namesOf(file), strings.ToLower(name)):
 			return nil
 		}
-		n = all.first
+		expired = cmp.Or(expired, n)
+	}
+	if expired != nil || file != nil || len(all.certified) == 0 {
+		return expired
+	}
+	return all.certified[max(slices.IndexFunc(all.certified, isValid), 0)]
+}
+
+// withIssued returns base, with an issued certificate if that suits host better. The client CAs stay
+// those of the files. Without any certificate the result is nil. file is base's name in ssl_sni_path,
+// or empty.
+func (t *Store) withIssued(base *loadedCert, file, host string) *loadedCert {
+	var n *issuedName
+	if all := t.issued.Load(); all != nil {
+		n = all.choose(host, base.config.Certificates[0].Leaf)
+	}
+	if n == nil {
+		if base.leaf == nil {
+			return nil
+		}
+		return base
 	}
 	if ready := n.ready.Load(); ready != nil && ready.base == base {
 		return ready.loaded
