@@ -27,6 +27,9 @@ func (s *serviceFiles) loadPasswords() {
 		uses = slices.Concat(uses, s.stored.Passwords)
 	}
 	for _, use := range uses {
+		if use.IsOfACME() {
+			continue
+		}
 		password, err := s.passwords.Get(fileKeyOf(s.stored, use.File))
 		l := health.Login{Password: password}
 		if err != nil {

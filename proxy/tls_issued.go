@@ -61,3 +61,8 @@ func challengeResponse(text string) *http1.Response {
 func ReadAuthorities(stored *state.Files, file string) (*x509.CertPool, error) {
 	return certs.ServerAuthorities(files.From(stored), file)
 }
+
+// ReadFile reads a file that a setting names, of at most limit bytes. stored may be nil.
+func ReadFile(stored *state.Files, file string, limit int64) ([]byte, error) {
+	return files.From(stored).Read(file, limit)
+}

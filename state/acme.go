@@ -23,6 +23,13 @@ type ACME struct {
 	Account string // the contact's mail address; empty: the CA's terms are not accepted
 	Server  string // URL of the CA's directory; empty: DefaultACMEServer
 	CAFile  string // CAs for verifying that server; empty: the system's
+
+	// From level 7 on.
+	EABFile    string // credentials for external account binding; empty: none
+	DNS        DNSProvider
+	DNSKeyFile string // the TSIG key for DNS.Host
+	DNSDomains string // that DNS is used for, with blanks between them; empty: all
+	DNSDelay   int    // seconds to wait for a record; 0: until the zone's name servers have it
 }
 
 // DefaultACMEServer is the directory of Let's Encrypt.
@@ -52,15 +59,16 @@ func (v *View) ACMENames() (all []string) {
 	return slices.Compact(all)
 }
 
-// ParseACMEName returns a host name in canonical form, or why no certificate can be ordered for it.
+// ParseACMEName returns a host name or wildcard in canonical form, or why no certificate can be
+// ordered for it.
 func ParseACMEName(text string) (string, error) {
 	name := strings.ToLower(strings.TrimSuffix(text, "."))
 	if _, err := netip.ParseAddr(name); err == nil {
 		return "", errors.New("that is an address, and a host name is needed")
 	}
 	switch {
-	case strings.Contains(name, "*"):
-		return "", errors.New("a wildcard needs a DNS challenge, which pen does not answer: list the names, or use ssl_certificate")
+	case strings.Contains(strings.TrimPrefix(name, "*."), "*"):
+		return "", errors.New("a wildcard stands for the whole first label, as in *.example.com")
 	case strings.ContainsAny(name, "/:,_"):
 		return "", errors.New("a host name has only letters, digits, hyphens and dots; separate names with spaces")
 	}
@@ -104,6 +112,8 @@ type Certificate struct {
 	Failures int
 	Retry    Time // no attempt is made before
 	Error    string
+
+	TXT ChallengeTXT // of this order or an earlier one; from level 7 on
 }
 
 // PutCertificate replaces a record, or removes it if Version is 0. It does nothing unless Was is
@@ -114,7 +124,13 @@ type PutCertificate struct {
 	Certificate
 }
 
-func (PutCertificate) op() opcode { return opPutCertificate }
+// op has another number with TXT, which the encoding of level 4 has no room for.
+func (o PutCertificate) op() opcode {
+	if o.TXT != (ChallengeTXT{}) {
+		return opPutCertificateWithTXT
+	}
+	return opPutCertificate
+}
 
 func (o PutCertificate) String() string { return "certificate " + quoteText(o.Name) }
 

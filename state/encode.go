@@ -194,6 +194,9 @@ var opCodecs = [...]func(*coder, Op) Op{
 	opSetDiscovery:   typedCodec(func(c *coder, o *SetDiscovery) { o.code(c) }),
 	opSetTarget:      typedCodec(func(c *coder, o *SetTarget) { o.code(c) }),
 	opPutCertificate: typedCodec((*coder).putCertificate),
+
+	opPutCertificateWithTXT: typedCodec((*coder).putCertificateWithTXT),
+
 	opAddRevision:    typedCodec((*coder).addRevision),
 	opSetRevisionKey: typedCodec((*coder).setRevisionKey),
 	opDropRevisions:  typedCodec(func(*coder, *DropRevisions) {}),

@@ -157,7 +157,7 @@ func goldenOps() []Op {
 		SetRoute{"web", "*.example.com/api", "api", false},
 		SetDiscovery{"web", Discovery{"app.example.com", 80, 10, 29, IPv6, 1, 2, 3, 4}, false},
 		SetTarget{"web", Target{"app.example.com", 10, server.Address, 80, 3, 4, true, 77}},
-		PutCertificate{1, Certificate{"a.example.com", 2, []byte{3}, []byte{4}, "https://ca/dir", 5, 6, 7, "https://ca/8", []byte{9}, "http-01", "a.b", "c", 10, 11, "refused"}},
+		PutCertificate{1, Certificate{"a.example.com", 2, []byte{3}, []byte{4}, "https://ca/dir", 5, 6, 7, "https://ca/8", []byte{9}, "http-01", "a.b", "c", 10, 11, "refused", ChallengeTXT{}}},
 		SetRoute{"web", "*.example.com/api", "api", true},
 		SetHeader{"web", HeaderRule{true, HeaderAdd, "Via", "1.1 $host"}},
 		SetBan{Ban{netip.MustParsePrefix("2001:db8::/64"), 78}, 77},
@@ -168,6 +168,7 @@ func goldenOps() []Op {
 		AddRevision{Revision{"ID", 1, 2, "me", []byte{3}, []byte{4}}},
 		SetRevisionKey{"ID", []byte{5}},
 		DropRevisions{},
+		PutCertificate{1, Certificate{Name: "*.example.com", Version: 2, Chain: []byte{3}, Key: []byte{4}, OrderKey: []byte{5}, TXT: ChallengeTXT{"_acme-challenge.example.com.", "v", 6, 7}}},
 	}
 }
 

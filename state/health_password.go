@@ -7,6 +7,7 @@ import (
 
 // PasswordUse says where a health check would send a password. Any node and any user of the control
 // port can change the settings, so a node sends a password only where its own file has the same use.
+// The same holds for ACME.KeyUses.
 type PasswordUse struct {
 	File     string // that holds the password
 	Protocol string // the first word of the check

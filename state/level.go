@@ -33,6 +33,7 @@ import (
 // Expired clients keep their slots for View.MaxVisitLag.
 //
 // Level 7 adds on_down_after, retries and single_primary.
+// It also adds wildcards, the challenge dns-01 and external account binding to ACME.
 type Level uint32
 
 // SetLevel raises the level; a lower one changes nothing. The proposer must make sure that all
@@ -61,6 +62,8 @@ func (o opcode) level() Level {
 		return 6
 	case opAddRevision, opSetRevisionKey, opDropRevisions:
 		return RevisionLevel
+	case opPutCertificateWithTXT:
+		return 7
 	}
 	return 1
 }
@@ -80,6 +83,8 @@ func requiredLevelOf(o Op) Level {
 	switch o := o.(type) {
 	case Set:
 		switch {
+		case o.Option == OptACME && strings.Contains(o.Value.text, "*"):
+			return 7
 		case o.Option == OptRespond && strings.Contains(o.Value.text, " "):
 			return 6
 		case len(o.Value.text) > MaxText, o.Option == OptTLSCertificate && strings.Contains(o.Value.text, PathSeparator),

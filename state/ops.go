@@ -194,6 +194,7 @@ const (
 	opAddRevision
 	opSetRevisionKey
 	opDropRevisions
+	opPutCertificateWithTXT
 )
 
 func (AddService) op() opcode     { return opAddService }

@@ -131,6 +131,12 @@ const (
 	OptOnDownAfter   Option = 106 // seconds
 	OptRetries       Option = 107
 	OptSinglePrimary Option = 108
+
+	OptACMEDNS        Option = 109
+	OptACMEDNSKeyFile Option = 110
+	OptACMEDNSDomains Option = 111
+	OptACMEDNSDelay   Option = 112 // seconds
+	OptACMEEABFile    Option = 113
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -310,6 +316,12 @@ var options = [...]option{
 	OptOnDownAfter:   row(7, streams, rangeOption("on_down_after", func(t optionTarget) *int { return &t.OnDownAfter }, MinOnDownAfter, MaxOnDownAfter)),
 	OptRetries:       row(7, streams, rangeOption("retries", func(t optionTarget) *int { return &t.Retries }, 0, MaxRetries)),
 	OptSinglePrimary: row(7, anyEngine, boolOption("single_primary", func(t optionTarget) *bool { return &t.Health.SinglePrimary })),
+
+	OptACMEDNS:        row(7, anyEngine, globalOption(parsedOption("acme_dns", ParseDNSProvider, func(t optionTarget) *DNSProvider { return &t.ACME.DNS }))),
+	OptACMEDNSKeyFile: row(7, anyEngine, globalOption(textOption("acme_dns_key_file", func(t optionTarget) *string { return &t.ACME.DNSKeyFile }))),
+	OptACMEDNSDomains: row(7, anyEngine, globalOption(textOption("acme_dns_domains", func(t optionTarget) *string { return &t.ACME.DNSDomains }))),
+	OptACMEDNSDelay:   row(7, anyEngine, globalOption(rangeOption("acme_dns_delay", func(t optionTarget) *int { return &t.ACME.DNSDelay }, 0, MaxACMEDNSDelay))),
+	OptACMEEABFile:    row(7, anyEngine, globalOption(textOption("acme_eab_file", func(t optionTarget) *string { return &t.ACME.EABFile }))),
 }
 
 // Options returns all options, in the order of their numbers.

@@ -14,17 +14,10 @@ import (
 var acmeKeywords = []Keyword{
 	{
 		Name: "acme", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-		Args: []Arg{{Name: "NAME ...", Type: TypeWords, list: true}},
-		Help: "use TLS to clients, and order and renew certificates for these names",
-		check: func(s *Statement) *Error {
-			for i, a := range s.Args {
-				if _, err := state.ParseACMEName(a.Text); err != nil {
-					return &Error{Pos: s.at(i), What: fmt.Sprintf("acme %q: %v", a.Text, err)}
-				}
-			}
-			return nil
-		},
-		ops:   acmeOps,
+		Args:  []Arg{{Name: "NAME ...", Type: TypeWords, list: true}},
+		Help:  "use TLS to clients, and order and renew certificates for these names",
+		check: checkACMENames,
+		ops:   setACMENames(state.OptACME),
 		reply: queryReply(func(s *state.Settings) string { return s.TLS.ACME }),
 	},
 	acmeSetting(state.OptACMEAccount, "EMAIL", "your contact address for the ACME CA; setting it accepts the CA's terms of service",
@@ -38,6 +31,7 @@ var acmeKeywords = []Keyword{
 			return err == nil && u.Scheme == "https" && u.Hostname() != "" && u.User == nil
 		}),
 	fileKeyword(state.OptACMECAFile, "FILE", "CA certificates for verifying acme_server"),
+	passwordFileKeyword(state.OptACMEEABFile, "file with the key ID and HMAC key for external account binding at the ACME CA"),
 }
 
 var certificatesKeyword = Keyword{
@@ -46,23 +40,35 @@ var certificatesKeyword = Keyword{
 	Help: "list the certificates and their state; renew: order an ACME certificate now",
 }
 
-func acmeOps(s *Statement, _ *environment) ([]state.Op, error) {
-	if !s.No && len(s.Args) == 0 {
-		return nil, nil
-	}
-	var names []string
-	for _, text := range s.texts(0) {
-		if name, _ := state.ParseACMEName(text); !slices.Contains(names, name) { // it was checked
-			names = append(names, name)
+func checkACMENames(s *Statement) *Error {
+	for i, a := range s.Args {
+		if _, err := state.ParseACMEName(a.Text); err != nil {
+			return &Error{Pos: s.at(i), What: fmt.Sprintf("%s %q: %v", s.Keyword.Name, a.Text, err)}
 		}
 	}
-	return []state.Op{set(s, state.OptACME, state.Text(strings.Join(names, " ")))}, nil
+	return nil
+}
+
+// setACMENames returns the ops of a keyword that sets o to a list of names.
+func setACMENames(o state.Option) func(*Statement, *environment) ([]state.Op, error) {
+	return func(s *Statement, _ *environment) ([]state.Op, error) {
+		if !s.No && len(s.Args) == 0 {
+			return nil, nil
+		}
+		var names []string
+		for _, text := range s.texts(0) {
+			if name, _ := state.ParseACMEName(text); !slices.Contains(names, name) { // it was checked
+				names = append(names, name)
+			}
+		}
+		return []state.Op{set(s, o, state.Text(strings.Join(names, " ")))}, nil
+	}
 }
 
 // acmeSetting builds a keyword for a global text.
 func acmeSetting(o state.Option, arg, help, want string, valid func(string) bool) Keyword {
 	k := textKeyword(o, Arg{Name: arg, Type: TypeText}, help)
-	k.PerService, k.reply = false, fileKeyword(o, arg, help).reply
+	k.PerService, k.reply = false, textReply(o)
 	k.check = func(s *Statement) *Error {
 		if len(s.Args) == 0 || valid(s.Args[0].Text) {
 			return nil
@@ -74,14 +80,17 @@ func acmeSetting(o state.Option, arg, help, want string, valid func(string) bool
 
 // acmeLines returns the global settings of ACME as Write saves them.
 func acmeLines(v *state.View) (all []settingLine) {
-	for _, o := range []state.Option{state.OptACMEAccount, state.OptACMEServer, state.OptACMECAFile} {
+	for _, o := range []state.Option{
+		state.OptACMEAccount, state.OptACMEServer, state.OptACMECAFile, state.OptACMEEABFile,
+		state.OptACMEDNS, state.OptACMEDNSKeyFile, state.OptACMEDNSDomains,
+	} {
 		text := "no " + o.String()
 		if value := v.Global.Get(o).Text(); value != "" {
 			text = o.String() + " " + value
 		}
 		all = append(all, settingLine{text, o.String()})
 	}
-	return all
+	return append(all, settingLine{fmt.Sprint("acme_dns_delay ", v.Global.ACME.DNSDelay), "acme_dns_delay"})
 }
 
 // acme reports what keeps a service's certificates from being ordered or kept.
@@ -93,6 +102,8 @@ func (c *checks) acme(s *state.Service) {
 		c.warnf(at, "acme has no effect without listen: put the names into the service that listens")
 	case c.View.Global.ACME.Account == "":
 		c.errorf(at, "acme needs acme_account EMAIL, which accepts the terms of the CA")
+	case c.View.Global.ACME.DNS == state.DNSProvider{} && slices.ContainsFunc(s.ACMENames(), state.IsWildcard):
+		c.errorf(at, "acme: a wildcard needs a DNS challenge: add acme_dns")
 	case n > state.MaxACMENames:
 		c.errorf(at, "acme: the services have %d names, and the limit is %d", n, state.MaxACMENames)
 	case c.Local.DataDir == "" && !c.Local.Clustered():

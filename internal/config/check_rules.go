@@ -112,6 +112,7 @@ func (c *checks) run(statements []Statement) {
 	faults := c.faultsIn(FaultyCluster, c.cluster)
 	c.listeners()
 	c.services()
+	c.acmeDNS()
 	c.control()
 	c.httpPort("metrics", c.Local.Metrics)
 	c.httpPort("web", c.Local.Web)

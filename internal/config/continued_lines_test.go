@@ -29,7 +29,7 @@ func TestMistakesInContinuedLines(t *testing.T) {
 		"acme a.test \\":                   "f:1:1: nothing follows",
 		"acme a.test \\\n\nhttp\n":         "f:2:1: nothing follows",
 		"acme a.test \\\n# b.test":         "f:2:1: nothing follows",
-		"http\nacme \\\n*.test\n":          `f:2:6: acme "*.test"`,
+		"http\nacme \\\na*.test\n":         `f:2:6: acme "a*.test"`,
 		"acme \\\na.test\ntimeout \\\n1\n": `f:3:9: "\\" for timeout`,
 	} {
 		if _, err := ParseReader("f", strings.NewReader(text)); err == nil || !strings.HasPrefix(err.Error(), want) {

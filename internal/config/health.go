@@ -35,7 +35,7 @@ var healthKeywords = []Keyword{
 	textKeyword(state.OptHealthHost, Arg{Name: "NAME", Type: TypeHost}, "host name for HTTP and TLS checks; the servers' certificates must be valid for it"),
 	textKeyword(state.OptHealthUser, Arg{Name: "NAME", Type: TypeText}, "user that the mysql, postgres and redis checks log in as"),
 	textKeyword(state.OptHealthDatabase, Arg{Name: "NAME", Type: TypeText}, "database that the postgres check logs in to"),
-	passwordFileKeyword(),
+	passwordFileKeyword(state.OptHealthPasswordFile, "file with the password that the mysql, postgres and redis checks log in with"),
 	enumWord(state.OptHealthAllDown, "what happens to clients when all servers fail their checks"),
 	enumWord(state.OptOnDown, "what happens to the connections of a server that is down"),
 	notOriginal(number(state.OptOnDownAfter, Arg{Name: "SECONDS", Type: TypeInt, Min: state.MinOnDownAfter, Max: state.MaxOnDownAfter},

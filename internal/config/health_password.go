@@ -12,10 +12,12 @@ import (
 
 // A check sends its password to a server, in some protocols as clear text. Whoever could choose the
 // file or the server could read any file, or the password. So both count only as the node's own file
-// has them (Local.PasswordUses), and `write` does not carry other ones into that file.
+// has them (Local.PasswordUses), and `write` does not carry other ones into that file. The keys of ACME
+// follow the same rules.
 
-func passwordFileKeyword() Keyword {
-	k := fileKeyword(state.OptHealthPasswordFile, "FILE", "file with the password that the mysql, postgres and redis checks log in with")
+func passwordFileKeyword(o state.Option, help string) Keyword {
+	k := fileKeyword(o, "FILE", help)
+	k.namesPassword = true
 	k.check = func(s *Statement) *Error {
 		if s.context == InControl && len(s.Args) > 0 {
 			return passwordFileRefused(s)
@@ -26,7 +28,7 @@ func passwordFileKeyword() Keyword {
 }
 
 func passwordFileRefused(s *Statement) *Error {
-	return &Error{Pos: s.Pos, What: "health_password_file can only be set in the configuration file: edit it and reload"}
+	return &Error{Pos: s.Pos, What: s.Keyword.Name + " can only be set in the configuration file: edit it and reload"}
 }
 
 // allowPasswords records the uses of passwords if the plan is that of the node's own file. A file
@@ -37,13 +39,13 @@ func (p *Plan) allowPasswords(from Planner, statements []Statement) (errs Errors
 	case from.Running:
 		for i := range statements {
 			s := &statements[i]
-			if s.Keyword.Name == state.OptHealthPasswordFile.String() && len(s.Args) > 0 &&
+			if s.Keyword.namesPassword && len(s.Args) > 0 &&
 				!slices.ContainsFunc(p.Local.PasswordUses, func(u state.PasswordUse) bool { return u.File == s.file() }) {
 				errs = append(errs, passwordFileRefused(s))
 			}
 		}
 	default:
-		p.Local.PasswordUses = nil
+		p.Local.PasswordUses = p.View.Global.ACME.KeyUses()
 		for _, use := range passwordUses(p.View) {
 			p.Local.PasswordUses = append(p.Local.PasswordUses, use)
 		}
@@ -60,10 +62,17 @@ func (l *Local) checkPasswordUses(v *state.View) error {
 				use.File, textfmt.Printable(use.Host), use.Port, s.Health.Check)
 		}
 	}
+	for _, use := range v.Global.ACME.KeyUses() {
+		if !slices.Contains(l.PasswordUses, use) {
+			return fmt.Errorf("the key in %s would be used with %s port %d, which this node's file does not say: edit the file and reload, or undo that change",
+				use.File, textfmt.Printable(use.Host), use.Port)
+		}
+	}
 	return nil
 }
 
-// IsPasswordFile reports whether name is, under any of its paths, the password file of a check.
+// IsPasswordFile reports whether name is, under any of its paths, the password file of a check or a
+// key file of ACME.
 func (l *Local) IsPasswordFile(name string) bool {
 	named, err := os.Stat(name)
 	same := func(file string) bool {

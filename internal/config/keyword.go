@@ -105,6 +105,8 @@ type Keyword struct {
 
 	isCommand bool // listed in penctl(1) instead of pen.conf(5)
 	fileOnly  bool // refused on the command line, so help names no option
+
+	namesPassword bool // see passwordFileKeyword
 }
 
 // Keywords are all words, by name.

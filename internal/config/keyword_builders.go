@@ -124,14 +124,19 @@ func fileKeyword(o state.Option, arg, help string) Keyword {
 			}
 			return []state.Op{set(s, o, state.Text(name))}, nil
 		},
-		reply: func(s *Statement, v *state.View, _ *Local) string {
-			if s.No || len(s.Args) > 0 {
-				return ""
-			}
-			return line(textOf(s, v, o))
-		},
+		reply: textReply(o),
 	}
 	return k
+}
+
+// textReply returns the reply of a keyword that answers only a query, with the text of o.
+func textReply(o state.Option) func(*Statement, *state.View, *Local) string {
+	return func(s *Statement, v *state.View, _ *Local) string {
+		if s.No || len(s.Args) > 0 {
+			return ""
+		}
+		return line(textOf(s, v, o))
+	}
 }
 
 func enumOps(s *Statement, o state.Option, words []string) []state.Op {

@@ -45,7 +45,7 @@ type Local struct {
 	Programs []string
 	// PublicFiles is the same kind of allowlist for error pages and ACME challenge directories.
 	PublicFiles []string
-	// PasswordUses is the same kind of allowlist for the passwords of health checks.
+	// PasswordUses is the same kind of allowlist for the passwords of health checks and the keys of ACME.
 	PasswordUses []state.PasswordUse
 
 	// StartLines holds the start-only lines (control, user, ...) that came from configuration

@@ -9,7 +9,7 @@ import (
 )
 
 // Only the node's own file and its command line can name a program to run, or a file that clients
-// get to read. On the control port such a line is refused: by checkHealth, by publicFileKeyword, or
+// get to read. On the control port such a line is refused: by its keyword's check, or
 // as StartOnly. In a file included through that port refuseOwnFileOnly refuses it, except for
 // `notify`: that line has no effect on the running process, but `write` saves it.
 
@@ -24,7 +24,8 @@ func allowProgram(s *Statement, l *Local) {
 	}
 }
 
-// namesProgram reports whether a statement names a program that would be run for servers or addresses.
+// namesProgram reports whether a statement names a program that would be run for servers, addresses
+// or certificates.
 func (s *Statement) namesProgram() bool {
 	var l Local
 	s.Set(&l)

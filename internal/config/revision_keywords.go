@@ -15,7 +15,7 @@ var storedConfigKeyword = reloaded(atStart(switchKeyword("stored_config", func(l
 
 var allowLocalKeyword = reloaded(atStart(Keyword{
 	Name: "allow_local", Kind: KindLocal, Repeatable: true,
-	Args: []Arg{{Name: "WORD", Type: TypeEnum, Among: []string{"health", "acme_dir", "geoip_db"}}, {Name: "PATH", Type: TypePath}},
+	Args: []Arg{{Name: "WORD", Type: TypeEnum, Among: []string{"health", "acme_dir", "geoip_db", "acme_dns"}}, {Name: "PATH", Type: TypePath}},
 	Help: "let a revision name this program, directory or database of the node",
 	set: func(s *Statement, l *Local) {
 		if len(s.Args) < 2 {
@@ -24,7 +24,7 @@ var allowLocalKeyword = reloaded(atStart(Keyword{
 		word, path := s.Args[0].Text, s.file()
 		l.Allowed = append(slices.Clip(l.Allowed), word+" "+path)
 		switch word {
-		case "health":
+		case "health", "acme_dns":
 			l.Programs = append(slices.Clip(l.Programs), path)
 		case "acme_dir":
 			l.PublicFiles = append(slices.Clip(l.PublicFiles), path)
@@ -75,6 +75,8 @@ func (l *Local) CheckAllowed(v *state.View) error {
 		}
 	}
 	need("geoip_db", v.Global.GeoIPDB, true)
+	hook := v.Global.ACME.DNS.Program
+	need("acme_dns", hook, slices.Contains(l.Programs, hook))
 	for _, s := range v.Services {
 		need("acme_dir", s.HTTP.ACMEDir, slices.Contains(l.PublicFiles, s.HTTP.ACMEDir))
 		if c, err := health.ParseText(s.Health.Check); err == nil {

@@ -17,6 +17,10 @@ import (
 func (d *daemon) newCertificateManager(leads func() bool, keys ...cluster.Key) *acme.Manager {
 	c := acme.Config{State: d.state, Leads: leads, Commit: d.commitCertificate, UserAgent: "pen/" + d.version, Transport: d.host.CA, Log: d.log}
 	c.Stored = func() *state.Files { return d.revisions.WithFiles(d.state.View()).Files() }
+	c.Allowed = func() acme.Allowed {
+		l := d.local.Load()
+		return acme.Allowed{Programs: l.Programs, Keys: l.PasswordUses}
+	}
 	for _, key := range keys {
 		if key != (cluster.Key{}) {
 			c.Secrets = append(c.Secrets, key.Derive("acme private keys", 32))

@@ -38,6 +38,7 @@ func (d *daemon) dropPrivileges(local *config.Local, who *privileges.User, v *st
 		return err
 	}
 	d.loadACMERoots(local, v)
+	d.certificates.PreloadKeys()
 	d.hooks.beforeDrop(v)
 	if err := privileges.DropBPF(); err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 // restores the saved settings.
 func (d *daemon) Include(ctx context.Context, by, file string, forced bool) error {
 	if d.local.Load().IsPasswordFile(file) { // an error would quote a password that resembles a setting
-		return fmt.Errorf("%s holds the password of a health check", file)
+		return fmt.Errorf("%s holds the password of a health check or a key of acme", file)
 	}
 	statements, err := config.ParseIncluded(file)
 	if err != nil {

@@ -32,6 +32,7 @@ var (
 
 const (
 	withTLS    = "ssl_certificate $DIR/a.pem"
+	withHook   = "acme_dns exec /bin/true"
 	withTrack  = "track exec /bin/true"
 	withChecks = "health tcp"
 	withLists  = "acl 1 permit 127.0.0.0/8 / acl 2 permit 127.0.0.0/9"
@@ -159,6 +160,13 @@ var keywordRows = []keywordRow{
 	{add: "ssl_ciphers ECDHE-ECDSA-AES128-GCM-SHA256", change: "ssl_ciphers ECDHE-ECDSA-AES256-GCM-SHA384", with: withTLS},
 	{add: "ssl_option no_tlsv1.2", change: "ssl_option no_tlsv1.3", with: withTLS},
 	{add: "acme a.test", change: "acme b.test c.test", with: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir"},
+	{add: "acme *.a.test", change: "acme *.b.test b.test", with: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir / " + withHook, except: newLevel},
+	{add: withHook, change: "acme_dns exec /bin/false", fileOnly: true, except: newLevel},
+	{add: "acme_dns rfc2136 127.0.0.1:1", change: "acme_dns rfc2136 [::1]:1", with: "acme_dns_key_file $DIR/a.tsig", except: newLevel},
+	{add: "acme_dns_key_file $DIR/a.tsig", change: "acme_dns_key_file $DIR/b.tsig", fileOnly: true, except: newLevel},
+	{add: "acme_dns_domains a.test", change: "acme_dns_domains b.test c.test", except: newLevel},
+	{add: "acme_dns_delay 7", change: "acme_dns_delay 8", except: newLevel},
+	{add: "acme_eab_file $DIR/a.eab", change: "acme_eab_file $DIR/b.eab", fileOnly: true, except: newLevel},
 	{add: "acme_account a@a.test", change: "acme_account b@a.test"},
 	{add: "acme_server https://127.0.0.1:1/a", change: "acme_server https://127.0.0.1:1/b"},
 	{add: "acme_ca_file $DIR/a.pem", change: "acme_ca_file $DIR/b.pem"},

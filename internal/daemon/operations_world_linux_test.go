@@ -252,6 +252,8 @@ func (w *world) writeFixtures() {
 		w.put(name+".pem", pem)
 		w.put(name+".key", pem)
 		w.put(name+".txt", "secret\n")
+		w.put(name+".tsig", "hmac-sha256:pen:c2VjcmV0\n")
+		w.put(name+".eab", "id c2VjcmV0\n")
 		w.put(name+".tokens", "ann all "+strings.Repeat(name, 32)+"\n")
 		w.put(name+".mmdb", string(countries))
 		w.put(name+"/localhost.crt", rig.Certificate(w.t))

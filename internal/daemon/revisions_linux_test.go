@@ -156,7 +156,7 @@ func (w *world) tryRevisions() {
 // Every shared keyword means in a revision what it means in a node's file, without the local files.
 func TestKeywordsInARevision(t *testing.T) {
 	inWorld(t, single, false, func(w *world) {
-		w.changeOver("allow_local geoip_db $DIR/a.mmdb", "allow_local acme_dir $DIR/a")
+		w.changeOver("allow_local geoip_db $DIR/a.mmdb", "allow_local acme_dir $DIR/a", "allow_local acme_dns /bin/true")
 		var rows []keywordRow
 		var uploads []config.Upload
 		for _, row := range keywordRows {
@@ -245,6 +245,8 @@ func TestAStoredFileKeepsItsUse(t *testing.T) {
 			"include a.txt":                     "does not exist in the revision",
 			"error_page 503 $DIR/b.txt":         "does not exist in the revision",
 			"ssl_key stored:../../b.key":        "is outside",
+			"acme_dns exec /bin/true":           "allow_local acme_dns /bin/true",
+			"acme_eab_file a.txt":               "a.txt was not supplied as the EAB password",
 			"acme_dir $DIR":                     "allow_local acme_dir",
 			"geoip_db $DIR/a.mmdb":              "allow_local geoip_db",
 			"service b health exec /bin/true":   "allow_local health /bin/true",

@@ -4,6 +4,7 @@ package rig
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -32,6 +33,10 @@ type PebbleConfig struct {
 	Site              netip.Addr // that all names resolve to
 	HTTPPort, TLSPort int        // at which it validates
 	Lifetime          int        // of certificates, in seconds
+	// NameServer is the address at which it looks names up; empty: its own, which knows Site.
+	NameServer string
+	// ExternalAccounts are HMAC keys by ID. If there are any, a new account needs one.
+	ExternalAccounts map[string]string
 	// In runs a function in the network namespace of the CA; nil: that of the test.
 	In func(func() error) error
 }
@@ -74,11 +79,12 @@ func NewPebble(t testing.TB, c PebbleConfig) *Pebble {
 	settings, _ := json.Marshal(map[string]any{"pebble": map[string]any{
 		"listenAddress": address, "managementListenAddress": p.management, "certificate": p.CAFile, "privateKey": p.CAFile,
 		"httpPort": c.HTTPPort, "tlsPort": c.TLSPort, "keyAlgorithm": "ecdsa",
+		"externalAccountBindingRequired": len(c.ExternalAccounts) > 0, "externalAccountMACKeys": c.ExternalAccounts,
 		"profiles": map[string]any{"default": map[string]any{"validityPeriod": c.Lifetime}},
 	}})
 	resolver, front := p.listen(t, "127.0.0.1"), p.listen(t, c.Host.String())
 	go serveNames(resolver, c.Site)
-	cmd := exec.Command(bin, "-config", WriteFile(t, dir, "pebble.json", string(settings)), "-dnsserver", resolver.Addr().String())
+	cmd := exec.Command(bin, "-config", WriteFile(t, dir, "pebble.json", string(settings)), "-dnsserver", cmp.Or(c.NameServer, resolver.Addr().String()))
 	cmd.Env = []string{"PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0", "PEBBLE_AUTHZREUSE=0"}
 	_ = c.In(func() error { p.process = StartCmd(t, dir, cmd); return nil })
 	if !Eventually(Patience, func() bool {

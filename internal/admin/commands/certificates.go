@@ -85,7 +85,9 @@ func (h *Handler) certificateFacts(v *state.View, s *state.Service) (all []facts
 		case c.Expires.IsZero():
 			c.State = facts.CertificateMissing
 		case c.Expires.Before(now):
-			c.State = facts.CertificateExpired
+			files := h.Proxy.FileExpiries(s.Name)
+			_, domain, _ := strings.Cut(name, ".")
+			c.State, c.Fallback = facts.CertificateExpired, files[name].After(now) || files["*."+domain].After(now)
 		case c.Failures > 0 || !c.Next.After(now):
 			c.State = facts.CertificateRenewing
 		}
@@ -110,7 +112,7 @@ func certificateProblems(s *facts.Service, now time.Time) (all []facts.Problem) 
 		case c.State == facts.CertificateMissing:
 			p.Severe, p.Text = !c.Fallback && c.Failures > 0, c.Name+" has no certificate yet"
 		case c.State == facts.CertificateExpired:
-			p.Severe, p.Text = true, fmt.Sprintf("the certificate of %s expired %s ago", c.Name, left)
+			p.Severe, p.Text = !c.Fallback, fmt.Sprintf("the certificate of %s expired %s ago", c.Name, left)
 		case c.Failures > 0, !c.Next.IsZero() && now.Sub(c.Next) > overdueAfter:
 			p.Text = fmt.Sprintf("the certificate of %s is not renewed, and expires in %s", c.Name, left)
 		default:
@@ -153,7 +155,7 @@ func mergeExpiredFiles(all []facts.Problem) []facts.Problem {
 // uncertifiedNames returns the names whose certificate is missing or expired.
 func uncertifiedNames(s *facts.Service) (names []string) {
 	for _, c := range s.Certificates {
-		if c.State == facts.CertificateExpired || c.State == facts.CertificateMissing && !c.Fallback {
+		if (c.State == facts.CertificateExpired || c.State == facts.CertificateMissing) && !c.Fallback {
 			names = append(names, c.Name)
 		}
 	}
@@ -180,6 +182,14 @@ func (h *Handler) fileCertificate(s *facts.Service) *facts.Certificate {
 // step, then the CA's verdict or the failed request.
 func acmeFix(c *facts.Certificate) string {
 	switch {
+	case strings.HasPrefix(c.Error, "wait for DNS"), strings.HasPrefix(c.Error, "acme_dns") && strings.Contains(c.Error, " name server"):
+		return "check the zone's name servers, or set acme_dns_delay if they are slow or the nodes cannot ask them"
+	case strings.HasPrefix(c.Error, "acme_dns"):
+		return "check the program of acme_dns on all nodes, or its server and acme_dns_key_file"
+	case strings.HasPrefix(c.Error, "challenge dns-01") && !strings.Contains(c.Error, "performing request"):
+		return "check that acme_dns changes the zone that the CA sees, or give it more time with acme_dns_delay"
+	case strings.Contains(c.Error, "externalAccountRequired"), strings.HasPrefix(c.Error, "account: unauthorized"):
+		return "check that acme_eab_file has the key ID and HMAC key from the CA, if that asks for them"
 	case strings.HasPrefix(c.Error, "challenge ") && !strings.Contains(c.Error, "performing request"):
 		return fmt.Sprintf("check that the CA reaches %s on port 80 or 443", c.Name)
 	case strings.HasPrefix(c.Error, "acme_ca_file"), strings.Contains(c.Error, "x509: "):

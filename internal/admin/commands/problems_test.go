@@ -250,6 +250,11 @@ func TestTheRemedyFitsTheFailureOfAnOrder(t *testing.T) {
 		"challenge http-01: connection: refused":                                     "the CA reaches a.test",
 		"account: performing request: dial tcp 192.0.2.1:443: i/o timeout":           "can connect to the CA",
 		"account: performing request: x509: certificate signed by unknown authority": "acme_ca_file",
+		"acme_dns: /hook present: the program did not end in time, and was killed":   "the program of acme_dns",
+		"acme_dns: no name server of _acme-challenge.a.test. answers: i/o timeout":   "set acme_dns_delay",
+		"wait for DNS: ns2.test. still lacks the new value":                          "set acme_dns_delay",
+		"challenge dns-01: unauthorized: no TXT record":                              "the zone that the CA sees",
+		"account: externalAccountRequired: no binding":                               "acme_eab_file",
 		"new order: rateLimited: too many certificates":                              "what the error names",
 	} {
 		if got := acmeFix(&facts.Certificate{Name: "a.test", Error: failure}); !strings.Contains(got, want) {

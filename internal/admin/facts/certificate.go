@@ -11,7 +11,7 @@ type Certificate struct {
 	Failures int              `json:"failures"`              // attempts in a row
 	Error    string           `json:"error,omitempty"`       // of the last one
 
-	// Fallback says that ssl_certificate serves the name while it has no certificate of its own.
+	// Fallback says that ssl_certificate serves the name while it has no valid certificate of its own.
 	Fallback bool `json:"fallback,omitempty"`
 }
 

@@ -79,7 +79,7 @@ func (h *haproxy) section(s *statement) {
 var ignoredSections = merged(
 	dangerous("pen does not forward logs: let the syslog server do it, or give it a service with `protocol udp`", "log-forward"),
 	lost("name the certificates in `ssl_certificate`", "crt-store"),
-	lost("`acme NAME` and `acme_account` obtain and renew certificates", "acme"),
+	lost("`acme NAME` and `acme_account` obtain and renew certificates; see also `acme_dns` and `acme_eab_file`", "acme"),
 	unneeded("pen uses the system's name servers", "resolvers"),
 	lost("start the program with systemd", "program"),
 	unneeded(noLog, "ring", "log-profile", "traces"),

@@ -4,7 +4,7 @@
 // One node orders at a time, but nothing that matters lives only in its memory: the order in
 // progress, its challenge and the backoff are in the state. So any node answers the CA, and a new
 // leader continues where the last one stopped. Each host name has its own certificate, so that a
-// name that fails holds up no other. DNS challenges, and therefore wildcards, are left out.
+// name that fails holds up no other.
 package acme
 
 import (
@@ -13,12 +13,15 @@ import (
 	"crypto/x509"
 	"log/slog"
 	"maps"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
 	"time"
 
+	"pen/internal/base/dnssearch"
 	"pen/internal/base/wait"
+	"pen/internal/node/acme/txtrecord"
 	"pen/state"
 )
 
@@ -32,8 +35,10 @@ type Config struct {
 	Leads func() bool
 	// Commit returns when the operation is in this node's view, and in force in its proxy.
 	Commit func(context.Context, state.Op) error
-	// Stored returns the files of the current revision. It is called if acme_ca_file is among them.
+	// Stored returns the files of the current revision, or nil.
 	Stored func() *state.Files
+	// Allowed returns the programs and keys that this node may use, beside the keys of the revision.
+	Allowed func() Allowed
 	// Secrets encrypt the private keys, see keyring. A standalone node has none.
 	Secrets   [][]byte
 	UserAgent string
@@ -46,7 +51,9 @@ type Config struct {
 // called once.
 type Manager struct {
 	Config
-	keys keyring
+	keys     keyring
+	finder   finder
+	hookTurn wait.Mutex
 
 	nextInquiry sync.Map // when to ask for renewal information: a time.Time by name
 
@@ -55,11 +62,15 @@ type Manager struct {
 	challenges map[string]*tls.Certificate // by key authorization
 	caFile     string                      // that roots are from
 	roots      *x509.CertPool
+	keyFiles   map[state.Option]keyFile
 }
 
 // New returns a Manager. It starts nothing.
 func New(c Config) *Manager {
-	return &Manager{Config: c, keys: newKeyring(c.Secrets)}
+	return &Manager{
+		Config: c, keys: newKeyring(c.Secrets), hookTurn: wait.NewMutex(), keyFiles: map[state.Option]keyFile{},
+		finder: txtrecord.Finder{Resolver: net.DefaultResolver, Dial: dnssearch.Dial},
+	}
 }
 
 const (
@@ -67,8 +78,8 @@ const (
 	// step of the clock, and a suspended machine.
 	checkEvery = time.Second
 
-	// headStart is how long a job runs alone. So a CA that is well gets one order at a time, a slow
-	// name holds up no other, and attemptTimeout/headStart bounds the orders in progress.
+	// headStart is how long a job runs alone. So a CA that is well gets one order at a time, and a
+	// slow name holds up no other.
 	headStart = 2 * time.Second
 
 	// If the state can not be changed, neither can the backoff in it. These bound a local one.
@@ -77,11 +88,11 @@ const (
 )
 
 // Run does the work that is due while this node leads, one job for each name at a time, until ctx
-// ends.
+// ends. A name and its wildcard take turns: they share a TXT record, which some hooks overwrite.
 func (m *Manager) Run(ctx context.Context) {
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
-	running := map[string]context.Context{} // by name; each ends with its job
+	running := map[string]context.Context{} // by domainOf; each ends with its job
 	unsaved, pause := make(chan error, 1), minCommitPause
 	for ctx.Err() == nil {
 		// Before the view is taken, which then has the results of the jobs that have ended.
@@ -100,10 +111,10 @@ func (m *Manager) Run(ctx context.Context) {
 			continue
 		}
 		ctx, end := context.WithCancel(ctx)
-		running[name] = ctx
+		running[domainOf(name)] = ctx
 		jobs.Go(func() {
 			defer end()
-			if err := m.whileLeading(ctx, job); err != nil {
+			if err := m.whileLeading(ctx, v.Global.ACME, job); err != nil {
 				select {
 				case unsaved <- err:
 				default: // one pause serves all
@@ -129,14 +140,15 @@ func idle(ctx context.Context, v *state.View, changed <-chan struct{}) {
 	}
 }
 
-// whileLeading runs job, and cancels it if this node stops leading. That is no error.
-func (m *Manager) whileLeading(ctx context.Context, job func(context.Context) error) error {
+// whileLeading runs job, and cancels it if this node stops leading or the settings change. That is no
+// error.
+func (m *Manager) whileLeading(ctx context.Context, settings state.ACME, job func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel()
 	watching.Go(func() {
-		_ = wait.Until(ctx, checkEvery, func() bool { return !m.Leads() }) // either end cancels
+		_ = wait.Until(ctx, checkEvery, func() bool { return !m.Leads() || m.State.View().Global.ACME != settings }) // either end cancels
 		cancel()
 	})
 	if err := job(ctx); ctx.Err() == nil {
@@ -155,7 +167,9 @@ func (m *Manager) nextJob(v *state.View, running map[string]context.Context, now
 	names := v.ACMENames()
 	for _, c := range v.Certificates() {
 		switch {
-		case running[c.Name] != nil:
+		case running[domainOf(c.Name)] != nil:
+		case isCleanupDue(names, c, now):
+			return c.Name, func(ctx context.Context) error { return m.cleanUp(ctx, v.Global.ACME, c) }
 		case isObsolete(v, names, c, now):
 			m.nextInquiry.Delete(c.Name)
 			return c.Name, func(ctx context.Context) error {
@@ -172,12 +186,12 @@ func (m *Manager) nextJob(v *state.View, running map[string]context.Context, now
 		return state.ACMEAccount, func(ctx context.Context) error { return m.createAccountKey(ctx, v) }
 	}
 	for _, name := range names {
-		if c := v.Certificate(name); running[name] == nil && !m.nextAttempt(v, c).After(now) {
+		if c := v.Certificate(name); running[domainOf(name)] == nil && !m.nextAttempt(v, c).After(now) {
 			return name, func(ctx context.Context) error { return m.attempt(ctx, v, c) }
 		}
 	}
 	for _, name := range names {
-		if c := v.Certificate(name); running[name] == nil && m.isInquiryDue(v, c, now) {
+		if c := v.Certificate(name); running[domainOf(name)] == nil && m.isInquiryDue(v, c, now) {
 			return name, func(ctx context.Context) error { return m.inquire(ctx, v, c) }
 		}
 	}
@@ -190,7 +204,7 @@ func isObsolete(v *state.View, names []string, c state.Certificate, now time.Tim
 	if _, used := slices.BinarySearch(names, c.Name); used || c.Name == state.ACMEAccount {
 		return false
 	}
-	return c.Expires < state.At(now) || len(v.Certificates()) >= state.MaxCertificates
+	return c.Expires < state.At(now) && c.TXT.Name == "" || len(v.Certificates()) >= state.MaxCertificates
 }
 
 // put commits the next version of a record, and updates c to it. If another writer came first
@@ -235,7 +249,7 @@ func (m *Manager) Restore(have, backup *state.View) (ops []state.Op, undecryptab
 		default:
 			ops = append(ops, state.PutCertificate{Was: old.Version, Certificate: state.Certificate{
 				Name: name, Version: old.Version + 1, Chain: c.Chain, Key: m.keys.reseal(c.Key),
-				Server: c.Server, Issued: c.Issued, Expires: c.Expires, Renew: c.Renew, Method: c.Method,
+				Server: c.Server, Issued: c.Issued, Expires: c.Expires, Renew: c.Renew, Method: c.Method, TXT: old.TXT,
 			}})
 		}
 	}

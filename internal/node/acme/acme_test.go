@@ -44,6 +44,7 @@ func newSite(t *testing.T) *state.Machine {
 func newManager(m *state.Machine, secrets ...[]byte) *Manager {
 	return New(Config{
 		State: m, Secrets: secrets, Log: slog.New(slog.DiscardHandler), Leads: func() bool { return true },
+		Stored: func() *state.Files { return nil },
 		Commit: func(_ context.Context, o state.Op) error { return m.Apply(state.Command{Ops: []state.Op{o}}).Err },
 	})
 }

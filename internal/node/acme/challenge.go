@@ -14,6 +14,7 @@ import (
 const (
 	http01    = rfc8555.ChallengeTypeHTTP01
 	tlsALPN01 = rfc8555.ChallengeTypeTLSALPN01
+	dns01     = rfc8555.ChallengeTypeDNS01
 
 	httpPort = 80
 	tlsPort  = 443
@@ -28,8 +29,12 @@ func otherMethod(method string) string {
 
 // methods returns the types of challenges that the services can answer for a name, the most
 // promising first: the one that has worked or not yet failed, else the one on its standard port.
-// Other ports count too, since a router may translate them.
+// Other ports count too, since a router may translate them. A name that uses DNS tries nothing else:
+// the failure of another challenge would hide what is wrong.
 func methods(v *state.View, c state.Certificate) []string {
+	if v.Global.ACME.UsesDNS(c.Name) {
+		return []string{dns01}
+	}
 	var plain, onHTTPPort, onTLSPort bool
 	for _, s := range v.Services {
 		port := s.Listen.Addr.Port()
@@ -43,7 +48,7 @@ func methods(v *state.View, c state.Certificate) []string {
 	switch {
 	case !plain:
 		return []string{tlsALPN01}
-	case c.Method == tlsALPN01, c.Method == "" && onTLSPort && !onHTTPPort:
+	case c.Method == tlsALPN01, c.Method != http01 && onTLSPort && !onHTTPPort:
 		return []string{tlsALPN01, http01}
 	}
 	return []string{http01, tlsALPN01}
@@ -58,5 +63,9 @@ func chooseChallenge(offered []rfc8555.Challenge, methods []string) (rfc8555.Cha
 			}
 		}
 	}
-	return rfc8555.Challenge{}, fmt.Errorf("the CA offers no challenge of type %s; http-01 needs a service with http and without TLS", textfmt.Or(methods))
+	advice := "http-01 needs a service with http and without TLS"
+	if methods[0] == dns01 {
+		advice = "see acme_dns_domains"
+	}
+	return rfc8555.Challenge{}, fmt.Errorf("the CA offers no challenge of type %s; %s", textfmt.Or(methods), advice)
 }

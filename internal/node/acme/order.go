@@ -22,7 +22,7 @@ import (
 // An order is driven by its status at the CA, so the same steps begin one and resume one:
 //
 //	(none)      create it; commit its URL and a new private key
-//	pending     commit the challenge; ask the CA to validate
+//	pending     commit the challenge; put it into DNS if need be; ask the CA to validate
 //	ready       send the certificate request
 //	processing  wait
 //	valid       download; commit the certificate
@@ -51,7 +51,7 @@ type order struct {
 	commit  func() error // of the record; attemptTimeout does not apply
 }
 
-// stepError is the failure of a request to the CA.
+// stepError is the failure of a request to the CA or to DNS.
 type stepError struct {
 	step string
 	err  error
@@ -140,7 +140,7 @@ func refusal(step string, p *rfc8555.Problem) error {
 }
 
 func (o *order) run(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout+publishTimeout(o.view.Global.ACME, o.record.Name))
 	defer cancel()
 	ca, err := o.m.connect(o.view.Global.ACME)
 	if err != nil {
@@ -190,7 +190,7 @@ func (o *order) logIn(ctx context.Context) error {
 		return err
 	}
 	contact := []string{"mailto:" + o.view.Global.ACME.Account}
-	o.account, err = o.ca.NewAccount(ctx, rfc8555.Account{PrivateKey: key, Contact: slices.Clone(contact), TermsOfServiceAgreed: true})
+	o.account, err = o.register(ctx, rfc8555.Account{PrivateKey: key, Contact: slices.Clone(contact), TermsOfServiceAgreed: true})
 	if err != nil || slices.Equal(o.account.Contact, contact) {
 		return err
 	}
@@ -201,6 +201,25 @@ func (o *order) logIn(ctx context.Context) error {
 		o.m.Log.Warn("the CA has not taken the new acme_account", "err", errorText(err))
 	}
 	return nil
+}
+
+// register is NewAccount with the external account binding, if there is one (RFC 8555, 7.3.4). Some
+// CAs accept a binding only once, so it is sent only for an account that does not exist.
+func (o *order) register(ctx context.Context, account rfc8555.Account) (rfc8555.Account, error) {
+	if s := o.view.Global.ACME; s.EABFile != "" {
+		if known, err := o.ca.GetAccount(ctx, rfc8555.Account{PrivateKey: account.PrivateKey}); err == nil || o.ca.isUnavailable() {
+			return known, err
+		}
+		o.ca.status = 0 // that refusal was expected, and explains no later error
+		binding, err := loadKey(ctx, o.m, s, state.OptACMEEABFile, parseBinding)
+		if err == nil {
+			err = account.SetExternalAccountBinding(ctx, o.ca.Client, binding)
+		}
+		if err != nil {
+			return account, err
+		}
+	}
+	return o.ca.NewAccount(ctx, account)
 }
 
 // save commits the record.
@@ -274,7 +293,9 @@ func (o *order) authorize(ctx context.Context, location string) error {
 			if err := o.answer(ctx, authz); err != nil {
 				return err
 			}
-			pause = pollInterval
+			if pause = pollInterval; o.record.Method == dns01 { // the wait for DNS was not the CA's time
+				giveUp = time.Now().Add(challengeTimeout)
+			}
 		case ours.Error != nil && (late || ours.Status != rfc8555.StatusProcessing): // else the CA tries again
 			return refusal(step, ours.Error)
 		case late:
@@ -300,6 +321,11 @@ func (o *order) answer(ctx context.Context, authz rfc8555.Authorization) error {
 	}
 	if challenge.Status != rfc8555.StatusPending { // an earlier leader has asked already
 		return nil
+	}
+	if c.Method == dns01 {
+		if err := o.publish(ctx, challenge.DNS01KeyAuthorization()); err != nil {
+			return err
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, initiateTimeout)
 	defer cancel()
@@ -345,7 +371,7 @@ func (o *order) download(ctx context.Context, valid rfc8555.Order) error {
 	}
 	now, info := time.Now(), offered[0].RenewalInfo
 	*c = state.Certificate{
-		Name: c.Name, Version: c.Version, Method: c.Method, Chain: der, Key: c.OrderKey, Server: o.ca.Directory,
+		Name: c.Name, Version: c.Version, Method: c.Method, TXT: c.TXT, Chain: der, Key: c.OrderKey, Server: o.ca.Directory,
 		Issued: state.At(now), Expires: state.At(leaf.NotAfter), Renew: state.At(firstRenewalTime(leaf, info, now)),
 	}
 	if err := o.save(); err != nil {

@@ -116,7 +116,7 @@ func (a *authority) serve(w http.ResponseWriter, r *http.Request, step, id, meth
 		o.status, o.reason = a.validate(o.name, method)
 	case "authz":
 		challenges := []object{}
-		for _, method := range []string{http01, tlsALPN01} {
+		for _, method := range []string{http01, tlsALPN01, dns01} {
 			c := object{"type": method, "token": "t" + id, "status": "pending", "url": at("challenge") + "/" + method}
 			if method == o.method {
 				if c["status"] = o.status; o.reason != "" {
@@ -278,6 +278,19 @@ func TestTheBackoffAllowsForTheExpiry(t *testing.T) {
 		if got := retryTime(record, c.transient, c.asked, now).Sub(now); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
+	}
+}
+
+func TestARefusedNameIsTriedDailyAfterAWeek(t *testing.T) {
+	const day = 24 * time.Hour
+	var c state.Certificate
+	for began, now := time.Now(), time.Now(); now.Sub(began) < 30*day; {
+		c.Failures++
+		pause := retryTime(c, false, 0, now).Sub(now)
+		if since := now.Sub(began); since < 6*day && pause == day || since > 7*day && pause != day {
+			t.Fatalf("after %v: got a pause of %v", since, pause)
+		}
+		now = now.Add(pause)
 	}
 }
 

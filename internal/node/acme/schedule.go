@@ -17,6 +17,16 @@ import (
 // has five attempts: Let's Encrypt refuses a name after five failed validations in an hour.
 var backoff = [...]time.Duration{10 * time.Second, 2 * time.Minute, 10 * time.Minute, 50 * time.Minute, 2 * time.Hour, 4 * time.Hour}
 
+// pauseAfter returns the backoff after that many failures.
+func pauseAfter(failures int) time.Duration { return backoff[min(max(failures, 1), len(backoff))-1] }
+
+// A name that the CA still refuses after a week of backoff is tried daily. Let's Encrypt suspends a
+// name after 1,152 failed validations in a row, and forgives one a day.
+const (
+	failuresInAWeek  = 47
+	longRefusalPause = 24 * time.Hour
+)
+
 // Bounds of a pause that the CA asks for. A rate limit may be about one name or about the account,
 // and only its text says which. So it slows the other names down, but does not stop them.
 const (
@@ -36,7 +46,11 @@ const (
 // fingerprint identifies the settings of an attempt. Once they are corrected, the backoff and the
 // order from before do not count.
 func fingerprint(s state.ACME) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", s.Directory(), s.Account, s.CAFile))
+	text := fmt.Appendf(nil, "%q %q %q", s.Directory(), s.Account, s.CAFile)
+	if s.DNS != (state.DNSProvider{}) || s.EABFile != "" { // or else nodes below level 7 must get the same sum
+		text = fmt.Appendf(text, " %q %q %q %d %q", s.DNS, s.DNSKeyFile, s.DNSDomains, s.DNSDelay, s.EABFile)
+	}
+	sum := sha256.Sum256(text)
 	return fmt.Sprintf("%x", sum[:8])
 }
 
@@ -67,11 +81,13 @@ func pausedUntil(v *state.View) state.Time {
 // Around the expiry the pauses are shorter: a CA that is away is asked often, but one that refuses no
 // more often than its limit on failed validations allows.
 func retryTime(c state.Certificate, transient bool, asked time.Duration, now time.Time) time.Time {
-	shortest := backoff[3]
+	shortest, longest := backoff[3], pauseAfter(c.Failures)
 	if transient {
 		shortest = backoff[0]
+	} else if c.Failures >= failuresInAWeek {
+		longest = longRefusalPause
 	}
-	pause := min(backoff[min(max(c.Failures, 1), len(backoff))-1], max(c.Expires.Time().Sub(now).Abs()/2, shortest))
+	pause := min(longest, max(c.Expires.Time().Sub(now).Abs()/2, shortest))
 	return now.Add(max(pause, min(asked, maxRetryAfter)))
 }
 

@@ -31,7 +31,7 @@ func (m *Manager) Issued(v *state.View) proxy.Issued {
 			all.Certificates[name] = loaded[name].cert
 		}
 		switch {
-		case c.Challenge == "":
+		case c.Challenge == "", c.Method == dns01:
 		case c.Method == http01:
 			token, _, _ := strings.Cut(c.Challenge, ".")
 			all.HTTPChallenges[token] = c.Challenge

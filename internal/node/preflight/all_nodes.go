@@ -21,6 +21,7 @@ var machineOptions = []state.Option{
 	state.OptListen, state.OptProtocol, state.OptConnMax, state.OptDirectLink, state.OptTransparent, state.OptGeoIPDB,
 	state.OptTLSCertificate, state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSSNIPath, state.OptACME, state.OptACMECAFile,
 	state.OptServerTLS, state.OptServerTLSCAFile, state.OptErrorPage, state.OptHealthPasswordFile,
+	state.OptACMEDNS, state.OptACMEDNSKeyFile, state.OptACMEEABFile,
 }
 
 // NeedsMachine reports whether an operation may need a file, a port or a capability, so that every

@@ -85,6 +85,9 @@ func unreadableByServiceUser(l *config.Local, v *state.View) (all []config.Probl
 	addProblem("", "", l.File)
 	addProblem("", "cluster_key", l.ClusterKey)
 	addProblem("", state.OptACMECAFile.String(), v.Global.ACME.CAFile)
+	for _, use := range v.Global.ACME.KeyUses() {
+		addProblem("", use.Option().String(), use.File)
+	}
 	for _, s := range v.Services {
 		addProblem(s.Name, state.OptTLSCertificate.String(), who.Denied(proxy.CertificateAndKeyFiles(s)...))
 		addProblem(s.Name, state.OptServerTLSCAFile.String(), s.ServerTLS.CAFile)

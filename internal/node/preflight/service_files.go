@@ -2,8 +2,10 @@ package preflight
 
 import (
 	"fmt"
+	"path/filepath"
 
 	"pen/internal/config"
+	"pen/internal/host/program"
 	"pen/internal/node/acme"
 	"pen/proxy"
 	"pen/state"
@@ -77,6 +79,31 @@ func changedACMERoots(c *subject) []config.Problem {
 	}
 	if file != c.running.View.Global.ACME.CAFile {
 		return problem(state.OptACMECAFile.String(), c.running.LoadRoots(file))
+	}
+	return nil
+}
+
+// acmeKeyProblems checks the key files of ACME; in a running process only those that change.
+func acmeKeyProblems(c *subject) (all []config.Problem) {
+	for _, use := range c.view.Global.ACME.KeyUses() {
+		if p := c.running; p == nil || p.View.Global.Get(use.Option()).Text() != use.File || state.IsStored(use.File) && p.View.Files() != c.view.Files() {
+			all = append(all, problem(use.Option().String(), acme.CheckKey(c.view.Files(), use))...)
+		}
+	}
+	return all
+}
+
+// dnsHookProblems checks the program of acme_dns; in a running process only if it changes.
+func dnsHookProblems(c *subject) []config.Problem {
+	hook := c.view.Global.ACME.DNS.Program
+	switch {
+	case hook == "", c.running != nil && c.running.View.Global.ACME.DNS.Program == hook:
+		return nil
+	case c.running == nil:
+		hook = filepath.Join(c.local.Chroot, hook)
+	}
+	if err := program.Check(hook); err != nil {
+		return problem(state.OptACMEDNS.String(), fmt.Errorf("%v: %w", state.OptACMEDNS, err))
 	}
 	return nil
 }

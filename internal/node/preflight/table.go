@@ -51,6 +51,8 @@ var checks = []check{
 	{"files", eachService(inspectFiles), refuse, skip, refuse, skip, serving, syntax},
 	{"certificate", eachService(tlsProblems), skip, refuse, skip, skip, serving, syntax},
 	{"changed acme_ca_file", changedACMERoots, skip, skip, skip, refuse, serving, 0},
+	{"keys of acme", acmeKeyProblems, refuse, warn, skip, refuse, serving, syntax},
+	{"hook of acme_dns", dnsHookProblems, refuse, warn, skip, refuse, serving, syntax},
 	{"changed files", eachService(changedFiles), skip, skip, skip, refuse, serving, 0},
 
 	{"transparent", eachService(transparentProblems), warn, warn, skip, skip, serving, syntax},

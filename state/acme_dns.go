@@ -1,0 +1,124 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// MaxACMEDNSDelay bounds acme_dns_delay, in seconds.
+const MaxACMEDNSDelay = 3600
+
+// DNSProvider says how the record of a dns-01 challenge is set: by a program, or by an update to a
+// name server (RFC 2136). The zero value stands for no provider.
+type DNSProvider struct {
+	Program string
+	Host    string
+	Port    uint16
+}
+
+// ParseDNSProvider reads "exec FILE", "rfc2136 HOST[:PORT]" or the empty text.
+func ParseDNSProvider(text string) (DNSProvider, error) {
+	if err := checkText(text); err != nil || text == "" {
+		return DNSProvider{}, err
+	}
+	kind, arg, _ := strings.Cut(text, " ")
+	switch {
+	case arg == "", kind != "exec" && kind != "rfc2136":
+		return DNSProvider{}, errors.New("expected exec FILE or rfc2136 HOST[:PORT]")
+	case kind == "exec":
+		return DNSProvider{Program: arg}, nil
+	}
+	host, port, err := net.SplitHostPort(arg)
+	if err != nil {
+		host, port = strings.Trim(arg, "[]"), "53"
+	}
+	number, err := strconv.ParseUint(port, 10, 16)
+	if addr, _ := netip.ParseAddr(host); err != nil || number == 0 || !addr.IsValid() && checkLabels(strings.TrimSuffix(host, ".")) != nil {
+		return DNSProvider{}, fmt.Errorf("%q is not a name server's HOST or HOST:PORT", arg)
+	}
+	return DNSProvider{Host: host, Port: uint16(number)}, nil
+}
+
+// Server returns Host and Port as one address.
+func (p DNSProvider) Server() string { return net.JoinHostPort(p.Host, strconv.Itoa(int(p.Port))) }
+
+// String is the inverse of ParseDNSProvider.
+func (p DNSProvider) String() string {
+	switch {
+	case p.Program != "":
+		return "exec " + p.Program
+	case p.Host != "":
+		return "rfc2136 " + p.Server()
+	}
+	return ""
+}
+
+// IsWildcard reports whether a name of acme stands for all hosts of a domain.
+func IsWildcard(name string) bool { return strings.HasPrefix(name, "*.") }
+
+// UsesDNS reports whether a name is validated by the challenge dns-01. A wildcard has no other.
+func (a ACME) UsesDNS(name string) bool {
+	covers := func(domain string) bool { return strings.HasSuffix("."+name, "."+domain) }
+	return IsWildcard(name) || a.DNS != DNSProvider{} && (a.DNSDomains == "" || slices.ContainsFunc(strings.Fields(a.DNSDomains), covers))
+}
+
+// The keys of ACME follow the rules of passwords, with these values of PasswordUse.Protocol.
+const (
+	UseTSIG = "TSIG"
+	UseEAB  = "EAB"
+)
+
+// IsOfACME reports whether the use is that of a key of ACME, and not of a health check's password.
+func (u PasswordUse) IsOfACME() bool { return u.Protocol == UseTSIG || u.Protocol == UseEAB }
+
+// Option returns the option that names File.
+func (u PasswordUse) Option() Option {
+	switch u.Protocol {
+	case UseTSIG:
+		return OptACMEDNSKeyFile
+	case UseEAB:
+		return OptACMEEABFile
+	}
+	return OptHealthPasswordFile
+}
+
+// KeyUses returns the key files of the settings, each with the server that gets its signatures.
+func (a ACME) KeyUses() (all []PasswordUse) {
+	if a.DNSKeyFile != "" && a.DNS.Host != "" {
+		all = append(all, PasswordUse{a.DNSKeyFile, UseTSIG, a.DNS.Host, a.DNS.Port})
+	}
+	if ca, err := url.Parse(a.Directory()); err == nil && a.EABFile != "" {
+		port, err := strconv.ParseUint(ca.Port(), 10, 16)
+		if err != nil {
+			port = 443
+		}
+		all = append(all, PasswordUse{a.EABFile, UseEAB, ca.Hostname(), uint16(port)})
+	}
+	return all
+}
+
+// ChallengeTXT is a value that a node may have put into DNS, and that none has removed yet. The zero
+// value stands for none.
+type ChallengeTXT struct {
+	Name     string // fully qualified, after following aliases
+	Value    string
+	Failures int  // of its removal
+	Retry    Time // no removal is tried before
+}
+
+func (c *coder) putCertificateWithTXT(o *PutCertificate) {
+	c.putCertificate(o)
+	c.text(&o.TXT.Name)
+	c.text(&o.TXT.Value)
+	c.int(&o.TXT.Failures)
+	c.int64((*int64)(&o.TXT.Retry))
+	if o.TXT.Name == "" {
+		c.fail("a TXT record without a name")
+	}
+}
