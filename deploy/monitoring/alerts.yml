@@ -5,19 +5,25 @@ groups:
   # of problem without a rule of its own fires PenOutage or PenProblem.
   - name: pen
     rules:
+      # The label server is a number that pen has assigned; these two rules add the server's name.
+      # topk picks one while the nodes disagree, as during a change.
+      - record: pen:server_name
+        expr: topk by (job, service, server) (1, max by (job, service, server, name) (pen_server_info))
+      - record: pen:named_problem
+        expr: pen_problem * on (job, service, server) group_left (name) pen:server_name or ignoring (name) pen_problem
       - alert: PenOutage
-        expr: max by (job, cluster, kind, member, service, server) (pen_problem{level="critical", kind!~"no_holder|no_quorum|node_down|file|not_replicated|forced_changes|disk|no_server|checks_ignored|emergency_only|service_full|server_down|server_errors|clients_refused"})
+        expr: max by (job, cluster, kind, member, service, server, name) (pen:named_problem{level="critical", kind!~"no_holder|no_quorum|node_down|file|not_replicated|forced_changes|disk|no_server|checks_ignored|emergency_only|service_full|server_down|server_errors|clients_refused"})
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "clients are not served: {{ $labels.kind }}{{ with $labels.member }} on {{ . }}{{ end }}{{ with $labels.service }} in service {{ . }}{{ end }}{{ with $labels.server }}, server {{ . }}{{ end }}"
+          summary: "clients are not served: {{ $labels.kind }}{{ with $labels.member }} on {{ . }}{{ end }}{{ with $labels.service }} in service {{ . }}{{ end }}{{ with or $labels.name $labels.server }}, server {{ . }}{{ end }}"
           description: "penctl doctor shows the details and the fix."
       - alert: PenProblem
-        expr: max by (job, cluster, kind, member, service, server) (pen_problem{level="warning", kind!~"no_holder|no_quorum|node_down|file|not_replicated|forced_changes|disk|certificates|no_server|checks_ignored|emergency_only|service_full|server_down|server_errors|clients_refused"})
+        expr: max by (job, cluster, kind, member, service, server, name) (pen:named_problem{level="warning", kind!~"no_holder|no_quorum|node_down|file|not_replicated|forced_changes|disk|certificates|no_server|checks_ignored|emergency_only|service_full|server_down|server_errors|clients_refused"})
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "pen reports a problem: {{ $labels.kind }}{{ with $labels.member }} on {{ . }}{{ end }}{{ with $labels.service }} in service {{ . }}{{ end }}{{ with $labels.server }}, server {{ . }}{{ end }}"
+          summary: "pen reports a problem: {{ $labels.kind }}{{ with $labels.member }} on {{ . }}{{ end }}{{ with $labels.service }} in service {{ . }}{{ end }}{{ with or $labels.name $labels.server }}, server {{ . }}{{ end }}"
           description: "penctl doctor shows the details and the fix."
       # A node that is cut off sees no holder, so all nodes must agree.
       - alert: PenNoHolder
@@ -42,19 +48,19 @@ groups:
           summary: "node {{ $labels.member }} of {{ $labels.cluster }} does not respond"
           description: "The cluster survives one failure less. If the node is gone for good: penctl cluster remove {{ $labels.member }}"
       - alert: PenServerAway
-        expr: max by (job, service, server) (pen_problem{kind="server_down"})
+        expr: max by (job, service, server, name) (pen:named_problem{kind="server_down"})
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "server {{ $labels.server }} of service {{ $labels.service }} is down"
+          summary: "server {{ or $labels.name $labels.server }} of service {{ $labels.service }} is down"
           description: "penctl servers shows why."
       - alert: PenServerErrors
-        expr: max by (job, service, server) (pen_problem{kind="server_errors"})
+        expr: max by (job, service, server, name) (pen:named_problem{kind="server_errors"})
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "server {{ $labels.server }} of service {{ $labels.service }} answers mostly with 5xx"
-          description: "It still gets clients. Check its log; to take it out: penctl service {{ $labels.service }} server {{ $labels.server }} state leave"
+          summary: "server {{ or $labels.name $labels.server }} of service {{ $labels.service }} answers mostly with 5xx"
+          description: "It still gets clients. Check its log; to take it out: penctl service {{ $labels.service }} server {{ or $labels.name $labels.server }} state leave"
       - alert: PenNoServer
         expr: max by (job, service) (pen_problem{kind=~"no_server|checks_ignored|emergency_only"})
         for: 30s
@@ -107,7 +113,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "a certificate expires soon{{ with $labels.member }} on {{ . }}{{ end }}{{ with $labels.service }} in service {{ . }}{{ end }}"
-          description: "Renew it, then penctl reload; penctl doctor names the file. For acme, see penctl certificates."
+          description: "Renew it; penctl doctor names the file and the command. For acme, see penctl certificates."
 
   # What no single node can see: nodes that are down or cut off, and what lasts too long.
   - name: pen-fleet
@@ -160,9 +166,12 @@ groups:
           summary: "the nodes run different versions of pen"
           description: "New settings are refused until all nodes are upgraded; penctl cluster shows the versions."
       - alert: PenDrainForgotten
-        expr: max by (job, cluster, member) (pen_cluster_member_drained) == 1 or max by (job, service, server) (pen_server_state{state=~"drain|leave|maint"}) == 1
+        expr: >-
+          max by (job, cluster, member) (pen_cluster_member_drained) == 1
+          or max by (job, service, server) (pen_server_state{state=~"drain|leave|maint"} == 1) * on (job, service, server) group_left (name) pen:server_name
+          or ignoring (name) max by (job, service, server) (pen_server_state{state=~"drain|leave|maint"} == 1)
         for: 1d
         labels: {severity: warning}
         annotations:
-          summary: "{{ if $labels.member }}node {{ $labels.member }}{{ else }}server {{ $labels.server }} of service {{ $labels.service }}{{ end }} has been out of service for a day"
-          description: "{{ if $labels.member }}penctl cluster undrain {{ $labels.member }}{{ else }}penctl service {{ $labels.service }} server {{ $labels.server }} state ready{{ end }}"
+          summary: "{{ if $labels.member }}node {{ $labels.member }}{{ else }}server {{ or $labels.name $labels.server }} of service {{ $labels.service }}{{ end }} has been out of service for a day"
+          description: "{{ if $labels.member }}penctl cluster undrain {{ $labels.member }}{{ else }}penctl service {{ $labels.service }} server {{ or $labels.name $labels.server }} state ready{{ end }}"

@@ -72,6 +72,7 @@ type expression struct {
 	Interval string              `json:"interval"`
 	Series   []map[string]string `json:"input_series"`
 	Tests    []map[string]any    `json:"promql_expr_test"`
+	Alerts   []map[string]any    `json:"alert_rule_test,omitempty"`
 }
 
 // lasting makes of two scrapes, a second or so apart, hours or minutes of the same. Time begins at
