@@ -8,9 +8,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -197,6 +199,53 @@ func TestPageAgreesWithPenctl(t *testing.T) {
 	if len(errors) > 0 {
 		t.Errorf("the browser complains: %v", errors)
 	}
+}
+
+func TestPageShowsWhatWasApplied(t *testing.T) {
+	t.Parallel()
+	d, port, name := place(t), strconv.Itoa(rig.NewPort(t)), strings.Repeat("web", 20)
+	d.control = filepath.Join(d.dir, "ctl")
+	d.start("--web", port, "--stored-config", "--data-dir", filepath.Join(d.dir, "data"))
+	site := rig.WriteFile(t, d.dir, "site.conf", "listen "+d.block.Listen()+"\nhttp\nhealth tcp\nserver "+name+" "+d.backendAddr(0)+`
+route */admin closed
+route old.test moved
+service closed
+respond 403
+service moved
+redirect to https://new.test 301
+`)
+	if out, err := exec.Command(rig.Penctl(t), d.control, "apply", site).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	var n facts.Node
+	if err := json.Unmarshal([]byte(d.ask("facts")), &n); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := n.Services[0].RouteStatuses, map[string]int{"*/admin": 403, "old.test": 301}; !maps.Equal(got, want) {
+		t.Errorf("statuses of the routes: got %v, want %v", got, want)
+	}
+
+	t.Run("browser", func(t *testing.T) {
+		page := newBrowser(t)
+		page.do("POST", "/url", map[string]string{"url": "http://127.0.0.1:" + port + "/"}, nil)
+		var text string
+		if !rig.Eventually(rig.Patience, func() bool {
+			page.look(`return $("now").innerText + $("services").innerText`, &text)
+			return strings.Contains(text, "server "+name+" (") // is down
+		}) {
+			t.Fatalf("no problem names the server:\n%s", text)
+		}
+		contains(t, "the page", text, "Revision 1, made by "+n.Revision.By, "closed (status 403)", "moved (status 301)")
+		page.look(`return byName("server 0 state leave, server 0 `+name+` (a), server 0 is (b), server 0.1, server 7", "default")`, &text)
+		if want := strings.ReplaceAll("server N state leave, server N (a), server N is (b), server 0.1, server 7", "N", name); text != want {
+			t.Errorf("got %q, want %q", text, want)
+		}
+		var overflows bool
+		page.look(`const e = document.querySelector("article td.who"); return e.scrollWidth > e.clientWidth`, &overflows)
+		if overflows {
+			t.Error("a long name runs out of its cell")
+		}
+	})
 }
 
 // TestWebAnswersPrograms asks all that is beside the page, and acts.

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -56,11 +57,14 @@ func clientProblem(s *facts.Service) (p facts.Problem, found bool) {
 
 // addSettingFacts adds the settings that decide what the clients of s get.
 func addSettingFacts(f *facts.Service, v *state.View, s *state.Service) {
-	f.Responds, f.Routes = int(s.HTTP.Respond), map[string]string{}
+	f.Responds, f.Routes, f.RouteStatuses = int(s.HTTP.Respond), map[string]string{}, map[string]int{}
 	f.DeniesAll = (s.HasServers() || len(s.Routes) > 0) && s.Abuse == nil && v.DeniesAll(s.ClientACL)
 	f.Maintenance = maintenanceText(v, s)
 	for pattern, route := range s.Routes {
 		f.Routes[pattern] = route.To
+		if to := v.Service(route.To); to != nil && to.HTTP.AnswersAll() {
+			f.RouteStatuses[pattern] = cmp.Or(int(to.HTTP.Respond), to.HTTP.RedirectTo.Status)
+		}
 	}
 	switch {
 	case s.TLS.Enabled() && s.HTTP.Heads:

@@ -104,6 +104,8 @@ type Service struct {
 	Maintenance string            `json:"maintenance,omitempty"` // planned maintenance in words; empty: none
 	DeniesAll   bool              `json:"denies_all,omitempty"`  // client_acl permits nobody
 
+	// RouteStatuses has the status for each of Routes whose service answers every request itself.
+	RouteStatuses map[string]int `json:"route_statuses,omitempty"`
 	// FileCertificate is the certificate that expires first, unless that is one of Certificates.
 	FileCertificate *Certificate `json:"file_certificate,omitempty"`
 	// ErrorShare and RefusedShare, from 0 to 1, are of the latest requests and clients. They are

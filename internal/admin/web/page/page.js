@@ -73,12 +73,22 @@ function markErrors(e, requests) {
   e.classList.toggle("most", requests?.error_share > 0.5);
 }
 
+// byName calls the servers in a text of the API by their names. Scripts read those texts, so they have numbers:
+// "server 2 (web3, 10.0.1.3:80)", or just "server 2", which is looked up if the text is about a service as it is now.
+function byName(text, service) {
+  const servers = latest?.services.find((s) => s.name === service)?.servers ?? [];
+  return text.replace(/\b(server) \d+ \(([a-z][\w.-]*), /gi, "$1 $2 (").replace(/\bserver (\d+)(?: ([\w.-]+)(?= \())?(?![\w.])/g, (whole, number, next) => {
+    const name = servers.find((v) => v.number === +number)?.name;
+    return !name ? whole : next === name ? `server ${name}` : whole.replace(number, name);
+  });
+}
+
 // A command in a remedy is in backquotes, or runs from the name of a program to where the sentence goes on.
 const command = /(`[^`]+`|\b(?:penctl|systemctl|journalctl|sysctl|nft|firewall-cmd|ufw|ip6?tables|scp|cp|ip|tc|ethtool|ipvsadm|chgrp|certbot) .*?(?=[,;] |\)| \(| (?:shows|tests|on|where)\b|$))/;
 
 // showAdvice shows why a problem matters and how to fix it, with commands set as code.
 function showAdvice(e, p) {
-  const why = p?.why ? capital(p.why) + ". " : "", fix = p?.fix ? "Fix: " + p.fix : "";
+  const why = p?.why ? capital(p.why) + ". " : "", fix = p?.fix ? "Fix: " + byName(p.fix, p.service) : "";
   if (e.shown === why + fix) return;
   e.shown = why + fix;
   e.replaceChildren(why, ...fix.split(command).map((part, i) => (i % 2 ? el("code", "", part.replaceAll("`", "")) : part)));
@@ -182,11 +192,13 @@ function showNow(n) {
   paint($("now"), colour);
   document.title = `${sign} ${n.node}: ${text}`;
   showAdvice($("advice"), said);
+  const r = n.revision;
+  tell($("revision"), r ? `Revision ${r.number}, made by ${r.by} ${since(n.time, r.time)} ago${r.command ? ` with ${r.command}` : ""}.` : "");
   list($("problems"), n.problems.filter((p) => p !== said), (p, i) => i, () => el("li", "", el("b", ""), el("span", ""), el("small", "")), (e, p) => {
     paint(e, p.severe ? "severe" : "");
     tell(e.children[0], [p.node, p.service, ""].filter((part) => part !== undefined).join(": "));
     const named = `node ${p.node} `;
-    tell(e.children[1], p.text.startsWith(named) ? p.text.slice(named.length) : p.text);
+    tell(e.children[1], byName(p.text.startsWith(named) ? p.text.slice(named.length) : p.text));
     showAdvice(e.children[2], p);
   });
 }
@@ -269,10 +281,15 @@ function certificateLabel(c, now) {
   return [`${c.name}: expires in ${since(c.expires, now)}`, c.failures ? "warn" : "good"];
 }
 
+function routeLabel(s, pattern) {
+  const status = s.route_statuses?.[pattern];
+  return [`${pattern} → ${s.routes[pattern]}${status ? ` (status ${status})` : ""}`, ""];
+}
+
 function showSetup(e, s, n) {
   const groups = [
     ["Certificates", [s.certificates ?? [], s.file_certificate ?? []].flat().map((c) => certificateLabel(c, n.time))],
-    ["Routes", Object.entries(s.routes ?? {}).map(([pattern, to]) => [`${pattern} → ${to}`, ""])],
+    ["Routes", Object.keys(s.routes ?? {}).map((pattern) => routeLabel(s, pattern))],
   ].filter(([, labels]) => labels.length);
   list(e, groups, ([title]) => title, ([title]) => el("div", "", el("dt", "", title), el("dd", "labels")), (d, [, labels]) => showLabels(d.children[1], labels, 20));
 }
@@ -371,7 +388,7 @@ function showServer(row, v, s, n, top) {
   paint(row, colour === "good" ? "sound" : "");
   tell(who.children[0], v.name || v.address || v.number);
   tell(who.children[1], [v.backup && " backup", v.weight && ` weight ${v.weight}`, v.priority && ` prio ${v.priority}`].filter(Boolean).join(","));
-  tell(who.children[2], v.name ? `server ${v.number}, ${v.address}` : `server ${v.number}`);
+  tell(who.children[2], v.name ? v.address : `server ${v.number}`);
   tell(how.children[0], v.text);
   paint(how.children[0], "state " + colour);
   tell(connections, v.connections_max ? `${count(v.connections)} of ${count(v.connections_max)}` : count(v.connections));
@@ -423,7 +440,7 @@ function showEvents({ events, silent }) {
     const today = at.toDateString() === new Date().toDateString();
     tell(li.children[0], today ? at.toLocaleTimeString("en-GB") : at.toLocaleDateString("en-GB", { day: "numeric", month: "short" }) + " " + at.toLocaleTimeString("en-GB", { timeStyle: "short" }));
     tell(li.children[1], e.kind);
-    tell(li.children[2], e.text);
+    tell(li.children[2], byName(e.text));
   });
 }
 
@@ -473,7 +490,7 @@ $("client").onsubmit = async (event) => {
     const reply = await fetch("/api/v1/client/" + encodeURIComponent($("address").value.trim()));
     const said = await reply.json();
     if (said.error) answer.replaceChildren(el("p", "wrong", said.error));
-    else answer.replaceChildren(...said.services.map((s) => el("div", "", el("h3", "", `${said.client} in service ${s.service}`), el("ul", "", ...s.text.map((line) => el("li", "", line))))), el("small", "", said.note || ""));
+    else answer.replaceChildren(...said.services.map((s) => el("div", "", el("h3", "", `${said.client} in service ${s.service}`), el("ul", "", ...s.text.map((line) => el("li", "", byName(line, s.service)))))), el("small", "", said.note || ""));
   } catch {
     answer.replaceChildren(el("p", "wrong", "The node does not respond."));
   }
@@ -548,7 +565,7 @@ function act(title, choices) {
     tell(wrong, "");
     const said = await post("preview", what);
     if (chosen !== what) return;
-    tell(sentence, said.text || "");
+    tell(sentence, byName(said.text || ""));
     tell(wrong, said.error || "");
     go.disabled = Boolean(said.error);
   };
