@@ -16,7 +16,7 @@ import (
 )
 
 // TestAnsible runs the playbook for three nodes of a lab, then for two of them, which changes
-// nothing.
+// nothing. Then it changes over to stored_config.
 func TestAnsible(t *testing.T) {
 	rig.Long(t, rig.MakesLoad)
 	for _, program := range []string{"ansible-playbook", "setpriv"} {
@@ -36,12 +36,15 @@ func TestAnsible(t *testing.T) {
 	rig.WriteFile(t, inventory, "2", hosts.String())
 	rig.WriteFile(t, inventory, "3.yml", fmt.Sprintf("pen:\n  vars:\n    pen_files: [%q]\n    pen_settings: [service tls, listen 443, http, ssl_certificate www.pem, respond 204]\n",
 		rig.WriteFile(t, s.Dir, "www.pem", rig.Certificate(t))))
-	play := func(more ...string) string {
-		t.Helper()
+	try := func(more ...string) ([]byte, error) {
 		cmd := exec.CommandContext(t.Context(), "ansible-playbook", "-i", inventory, "-e", "ansible_connection=local pen_become=false", filepath.Join(files, "ansible/site.yml"))
 		cmd.Args = append(cmd.Args, more...)
 		cmd.Env = append(os.Environ(), "HOME="+s.Dir, "LC_ALL=C.UTF-8", "PATH="+s.bin+":"+os.Getenv("PATH"))
-		out, err := cmd.CombinedOutput()
+		return cmd.CombinedOutput()
+	}
+	play := func(more ...string) string {
+		t.Helper()
+		out, err := try(more...)
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
@@ -51,6 +54,19 @@ func TestAnsible(t *testing.T) {
 	s.answers(address, "web")
 	if out := play("--limit", "!"+s.nodes[0].Name); strings.Count(out, "changed=0") != len(s.nodes)-1 {
 		t.Errorf("the second time something changes:\n%s", out)
+	}
+
+	const stored = `{"pen_stored_config": true, "pen_listen": 81, "pen_node_settings": ["access_log_format json"]}`
+	play("-e", stored, "--start-at-task", "Write the file")
+	s.answers("10.0.0.10:81", "web")
+	if out := s.nodes[0].inside("penctl revisions files; penctl access_log_format"); !strings.Contains(out, "www.pem") || !strings.Contains(out, "json") {
+		t.Errorf("want the certificate in the revision, and the node's setting, got:\n%s", out)
+	}
+	if out := play("-e", stored, "--start-at-task", "Apply the services"); strings.Contains(out, "changed=1") {
+		t.Errorf("the second apply changes something:\n%s", out)
+	}
+	if out, err := try("--start-at-task", "Apply the services"); err == nil || !strings.Contains(string(out), "Set pen_stored_config") {
+		t.Errorf("got %v, want a failure for files that the cluster ignores:\n%s", err, out)
 	}
 }
 

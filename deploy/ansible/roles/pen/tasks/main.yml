@@ -97,3 +97,34 @@
   retries: 30
   delay: 1
   changed_when: false
+
+- name: Write the services
+  ansible.builtin.template:
+    src: site.conf.j2
+    dest: /etc/pen/site.conf
+    mode: "0644"
+  when: pen_stored_config | bool
+
+# This is no handler, so that the next run repeats an apply that was refused.
+- name: Apply the services
+  ansible.builtin.command: penctl /run/pen/ctl apply /etc/pen/site.conf
+  register: pen_applied
+  changed_when: not pen_applied.stdout.startswith('no difference')
+  run_once: true
+  when: pen_stored_config | bool
+
+- name: Look for a revision
+  ansible.builtin.command: penctl /run/pen/ctl revisions files
+  register: pen_revision
+  changed_when: false
+  failed_when: false
+  run_once: true
+  when: not pen_stored_config | bool
+
+- name: Report services that have no effect
+  ansible.builtin.fail:
+    msg: >-
+      The cluster takes its services from a revision, and ignores those in pen.conf.
+      Set pen_stored_config, or run penctl revisions drop.
+  run_once: true
+  when: pen_revision.rc | default(1) == 0 and pen_revision.stdout != ""
