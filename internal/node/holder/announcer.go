@@ -2,7 +2,9 @@ package holder
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"pen/internal/node/reach"
@@ -39,6 +41,21 @@ type AnnouncerState struct {
 	Connected bool      // it has a link to the network of at least one address
 	// Problems has an entry for each address that it can not hold.
 	Problems []vip.AddressProblem
+}
+
+// String describes the state for the log.
+func (s AnnouncerState) String() string {
+	is := func(yes bool, what string) string {
+		if yes {
+			return what
+		}
+		return "not " + what
+	}
+	parts := []string{is(s.Held, "held"), is(s.Answering, "answering"), is(s.Clear, "removed"), is(s.Connected, "connected")}
+	for _, p := range s.Problems {
+		parts = append(parts, fmt.Sprintf("%v: %s", p.Addr, p.Why))
+	}
+	return strings.Join(parts, ", ")
 }
 
 // Delays says how fast the network follows an Announcer.

@@ -1,0 +1,17 @@
+package holder
+
+import (
+	"log/slog"
+	"net/netip"
+	"testing"
+
+	"pen/vip"
+)
+
+func TestAnnouncerStateIsLoggedInWords(t *testing.T) {
+	s := AnnouncerState{Held: true, Problems: []vip.AddressProblem{{Addr: netip.MustParseAddr("10.0.0.10"), Why: "no carrier"}}}
+	const want = "held, not answering, not removed, not connected, 10.0.0.10: no carrier"
+	if got := slog.AnyValue(s).String(); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
