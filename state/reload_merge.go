@@ -11,9 +11,33 @@ import "slices"
 // A server is recognized by its name, else by its address and port, else by its number. If it gets
 // another number it keeps its slot, provided that the operations may be of that level. Otherwise it
 // takes its settings and state to the slot of that number, and leaves its clients behind.
+//
+// The units of the merge are those that an operator sees: a keyword, a method, a field of a server, an
+// entry of an access list. A list that is among the Conflicts stays as it is.
 func Merge(base, want, have *View, level Level) []Op {
-	var out []Op
-	merged := mergeViews(base, want, have, func(base, want, running *Service) *Service {
+	merged, out := overwrite(base, want, have, level)
+	for _, s := range merged.Services {
+		if wanted, running := want.Service(s.Name), have.Service(s.Name); wanted != nil && running != nil {
+			s.mergeMethod(&asWritten(base.Service(s.Name)).Settings, &wanted.Settings, &running.Settings)
+		}
+	}
+	for _, l := range want.lists() {
+		list, _ := mergeList(base.List(l), want.List(l), have.List(l))
+		merged = merged.WithList(l, list)
+	}
+	return append(Diff(have, merged), out...)
+}
+
+// Overwrite is Merge with the units of the original pen: each switch of a method stands alone, and a
+// list that has changed in the file replaces the running one.
+func Overwrite(base, want, have *View, level Level) []Op {
+	merged, out := overwrite(base, want, have, level)
+	return append(Diff(have, merged), out...)
+}
+
+// overwrite returns the settings after Overwrite, and the operations of stillOut.
+func overwrite(base, want, have *View, level Level) (merged *View, out []Op) {
+	merged = mergeViews(base, want, have, func(base, want, running *Service) *Service {
 		base, want, have := asWritten(base), asWritten(want), asWritten(running)
 		renumbered := align(base, want, have)
 		s := mergeService(base, want, have)
@@ -23,7 +47,7 @@ func Merge(base, want, have *View, level Level) []Op {
 		out = append(out, stillOut(running, s, renumbered)...)
 		return s
 	})
-	return append(Diff(have, merged), out...)
+	return merged, out
 }
 
 // mergeViews returns the settings as they shall be. merge is for the services that both want and have
@@ -31,8 +55,8 @@ func Merge(base, want, have *View, level Level) []Op {
 func mergeViews(base, want, have *View, merge func(base, want, have *Service) *Service) *View {
 	merged := &View{Global: have.Global, ACL: have.ACL, Named: mergeNamed(base, want, have)}
 	for _, o := range Options() {
-		if v := want.Global.Get(o); o.Global() && v != base.Global.Get(o) {
-			options[o].set(optionTarget{Global: &merged.Global}, v)
+		if keywordDiffers(o, base.Global.Get, want.Global.Get) {
+			options[o].set(optionTarget{Global: &merged.Global}, want.Global.Get(o))
 		}
 	}
 	for i := range merged.ACL {
@@ -63,8 +87,8 @@ func sameService(a, b *Service) bool { return a != nil && len(diffService(a, b))
 func mergeService(base, want, have *Service) *Service {
 	s := &Service{Name: have.Name, Settings: have.Settings, Servers: slices.Clone(have.Servers)}
 	for _, o := range Options() {
-		if v := want.Get(o); !o.Global() && v != base.Get(o) {
-			options[o].set(optionTarget{Settings: &s.Settings}, v)
+		if keywordDiffers(o, base.Get, want.Get) {
+			options[o].set(optionTarget{Settings: &s.Settings}, want.Get(o))
 		}
 	}
 	// Backwards, so that removing the last slots shortens the list.

@@ -90,6 +90,13 @@ func TestMergeKeepsWhatWasChangedElsewhere(t *testing.T) {
 		{"a removed service stays so", nil, []Op{RemoveService{"web"}}, []Op{RemoveService{"web"}}},
 		{"a drained server stays so", []Op{weight(1, 5)}, []Op{weight(0, 9)}, []Op{weight(0, 9), weight(1, 5)}},
 		{"both add the same entry", []Op{permit}, []Op{permit}, []Op{permit}},
+		{"a method replaces all of another", []Op{Set{"web", OptLeastConn, Bool(true)}}, []Op{Set{"web", OptPrio, Bool(true)}}, []Op{Set{"web", OptLeastConn, Bool(true)}}},
+		{
+			"a new method leaves the sticky off of weighted_roundrobin",
+			[]Op{Set{"web", OptLeastConn, Bool(true)}},
+			[]Op{Set{"web", OptWeightedRoundRobin, Int(int(WeightedOn))}},
+			[]Op{Set{"web", OptLeastConn, Bool(true)}, Set{"web", OptRoundRobin, Bool(true)}},
+		},
 		{"a server that was added stays", []Op{weight(0, 1)}, []Op{server("default", 3, 83)}, []Op{server("default", 3, 83), weight(0, 1)}},
 		{"a name that the file gives to another server", []Op{name(0, "www")}, []Op{name(1, "www"), name(2, "old")}, []Op{name(0, "www"), name(2, "old")}},
 		{"a server goes from the middle, whatever was changed of it", []Op{RemoveServer{"default", 1}}, []Op{weight(1, 9)}, []Op{RemoveServer{"default", 1}}},

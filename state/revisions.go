@@ -115,6 +115,19 @@ type Files struct {
 	// port can change them.
 	Pages     []string      `json:"pages"` // clients may read these
 	Passwords []PasswordUse `json:"passwords"`
+
+	// What edit and replace have changed. Only the proposer of the next revision reads these; an older
+	// program ignores them, and leaves Superseded nil.
+	Superseded map[string][]uint64 `json:"superseded,omitzero"` // digests of a certificate's former versions
+	Edits      []Edit              `json:"edits,omitempty"`     // of other files, since the last apply
+}
+
+// An Edit is a change of one file of a revision.
+type Edit struct {
+	Revision int            `json:"revision"`
+	By       string         `json:"by"`
+	File     string         `json:"file"`
+	Lines    map[uint64]int `json:"lines"` // by digest: how often a line was added, or, if negative, removed
 }
 
 // WithFiles returns a copy of v whose services have these files.

@@ -144,6 +144,8 @@ func (r *request) send(ctx context.Context, preset string, stdout, stderr io.Wri
 	switch {
 	case r.format == "json":
 		ask = r.printJSON
+	case strings.HasPrefix(r.words[0], "revisions") && (r.format == "table" || isTerminal(stdout)):
+		ask = r.printEscaped
 	case r.format == "table" || r.format == "" && isTerminal(stdout):
 		ask = r.printTable
 	}

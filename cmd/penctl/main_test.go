@@ -45,6 +45,11 @@ var answers = map[string]string{
 	"blacklist 1":  "1\n",
 	"listen 81":    "error: in use\n",
 
+	"revisions":                  "1 2026-01-01 00:00:00 apply\n",
+	"revisions files 1":          "site.conf\n",
+	"revisions show 1 site.conf": "#\t\x1b[2J\n",
+	"edit -":                     "no difference: revision 1\n",
+
 	"cluster drain pen1":               "",
 	"cluster force cluster drain pen1": "",
 	"cluster drain pen1 check":         "pen1 can be switched off\n",
@@ -73,6 +78,10 @@ func answer(ctx context.Context, _ control.Peer, line string, w io.Writer) {
 	case "blacklist 1":
 		notice.Warn(ctx, "that is <short>")
 		notice.Hint(ctx, "try 30")
+	case "edit -":
+		if upload := control.Input(w); upload != nil {
+			json.NewDecoder(upload).Decode(new(any))
+		}
 	case "listen 81":
 		notice.Hint(ctx, "try 82")
 	}

@@ -10,13 +10,16 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"pen/internal/admin/control"
+	"pen/internal/base/notice"
 	"pen/internal/config"
 )
 
@@ -49,11 +52,17 @@ func (r *request) upload(ctx context.Context, stdout, stderr io.Writer) (status 
 		var draft string
 		draft, err = r.edit(ctx, &u, args)
 		defer func() { finishEdit(draft, status, stderr) }()
+		// A Ctrl-C during the edit was meant for the editor.
+		var stop context.CancelFunc
+		ctx, stop = signal.NotifyContext(context.WithoutCancel(ctx), os.Interrupt)
+		defer stop()
 	case len(args) == 0:
 		err = notReached{fmt.Errorf("usage: penctl %s", config.Lookup(verb).Usage())}
 	case verb == "apply":
 		u, err = config.ReadUpload(args[0])
 		rest = append(rest, args[1:]...)
+	case len(args) == 1 && isDirectory(args[0]):
+		err = supplyLineage(&u, args[0])
 	default:
 		err = supply(&u, args)
 	}
@@ -75,16 +84,35 @@ func (r *request) upload(ctx context.Context, stdout, stderr io.Writer) (status 
 func supply(u *config.Upload, args []string) error {
 	for _, arg := range args {
 		name, file, _ := strings.Cut(arg, "=")
-		f, err := os.Open(cmp.Or(file, name))
-		if err != nil {
-			return err
-		}
-		u.Files[path.Clean(name)], err = io.ReadAll(io.LimitReader(f, config.MaxRevisionBytes+1))
-		if f.Close(); err != nil {
+		if err := supplyFile(u, name, cmp.Or(file, name)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func supplyFile(u *config.Upload, name, file string) error {
+	f, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	u.Files[path.Clean(name)], err = io.ReadAll(io.LimitReader(f, config.MaxRevisionBytes+1))
+	return err
+}
+
+// supplyLineage reads the certificate and the key in one of certbot's directories.
+func supplyLineage(u *config.Upload, dir string) (err error) {
+	if u.Lineage, err = filepath.Abs(dir); err != nil {
+		return err
+	}
+	certificate, key := path.Join(u.Lineage, config.LineageCertificate), path.Join(u.Lineage, config.LineageKey)
+	return cmp.Or(supplyFile(u, certificate, certificate), supplyFile(u, key, key))
+}
+
+func isDirectory(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && info.IsDir()
 }
 
 // edit lets the user edit a text of the current revision, in the temporary file that it returns.
@@ -108,14 +136,24 @@ func (r *request) edit(ctx context.Context, u *config.Upload, args []string) (dr
 	if err := os.WriteFile(draft, text, 0o600); err != nil {
 		return draft, err
 	}
-	editor := cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi")
+	editor := cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), defaultEditor())
 	cmd := exec.Command("sh", "-c", editor+` "$1"`, "sh", draft)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	if err := cmd.Run(); err != nil {
 		return draft, fmt.Errorf("%s: %w: nothing was changed", editor, err)
 	}
-	u.Files[name], err = os.ReadFile(draft)
+	if u.Files[name], err = os.ReadFile(draft); bytes.Equal(u.Files[name], text) {
+		r.Notices.Add(notice.Notice{Kind: notice.KindHint, Text: "the text is unchanged; an editor with its own window must wait for it, as with VISUAL='code --wait'"})
+	}
 	return draft, err
+}
+
+// defaultEditor prefers the one that Debian's alternatives select.
+func defaultEditor() string {
+	if _, err := exec.LookPath("editor"); err == nil {
+		return "editor"
+	}
+	return "vi"
 }
 
 // currentText fetches a text of the current revision, by default the main one, and sets number.
@@ -134,6 +172,7 @@ func (r *request) currentText(ctx context.Context, name string, number *int) (_ 
 	for line := range bytes.Lines(ask("revisions")) {
 		_, _ = fmt.Sscan(string(line), number) // the next request fails without one
 	}
+	r.Notices.Take() // they describe that list
 	main, _, _ := strings.Cut(string(ask("revisions", "files", strconv.Itoa(*number))), "\n")
 	name = cmp.Or(name, main)
 	text = ask("revisions", "show", strconv.Itoa(*number), name)
@@ -149,4 +188,26 @@ func finishEdit(draft string, status int, stderr io.Writer) {
 	default:
 		fmt.Fprintln(stderr, "penctl: your text is in", draft)
 	}
+}
+
+// printEscaped prints a stored text for a terminal, which must not obey control characters in it.
+func (r *request) printEscaped(ctx context.Context, w io.Writer) (ok bool, err error) {
+	reply, err := r.Ask(ctx, r.words...)
+	if err != nil {
+		return false, err
+	}
+	_, err = io.WriteString(w, escapeControls(string(reply)))
+	return !control.Refused(reply), err
+}
+
+func escapeControls(text string) string {
+	var b strings.Builder
+	for _, c := range strings.ReplaceAll(text, "\r\n", "\n") {
+		if unicode.IsGraphic(c) || c == '\n' || c == '\t' {
+			b.WriteRune(c)
+		} else {
+			b.WriteString(strings.Trim(strconv.QuoteRune(c), "'"))
+		}
+	}
+	return b.String()
 }

@@ -64,6 +64,9 @@ func (c Checker) Check(ctx context.Context, line *CommandLine) Report {
 		}
 		report.add(start.Warnings)
 	}
+	if IsSiteFile(line.Local.File) {
+		report = append(report, localLinesIn(file)...)
+	}
 	report.add(line.Warnings)
 	report = append(report, line.Conflicts(file)...)
 	statements := line.With(file)

@@ -14,10 +14,11 @@ type defaultHash struct {
 	clustered bool
 	level     state.Level
 	explicit  map[string]bool // services for which the statements choose otherwise
+	stated    map[string]bool // those of them that have hash or balance
 }
 
 func newDefaultHash(clustered bool, level state.Level, statements []Statement) defaultHash {
-	d := defaultHash{clustered, level, map[string]bool{}}
+	d := defaultHash{clustered, level, map[string]bool{}, map[string]bool{}}
 	if !clustered {
 		return d
 	}
@@ -26,7 +27,7 @@ func newDefaultHash(clustered bool, level state.Level, statements []Statement) d
 		s := &statements[i]
 		switch s.Keyword.Name {
 		case "hash", "balance":
-			d.explicit[s.Service] = true
+			d.explicit[s.Service], d.stated[s.Service] = true, true
 		case "sticky":
 			modeOn[s.Service+" roundrobin"] = len(s.Args) > 0 && s.Args[0].Text == "off"
 		case "roundrobin", "leastconn", "weight", "prio":

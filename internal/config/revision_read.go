@@ -24,7 +24,16 @@ type Upload struct {
 	Main  string            `json:"main,omitempty"` // of apply: the name of the text
 	Base  int               `json:"base,omitempty"` // of edit: the revision that was edited
 	Files map[string][]byte `json:"files"`
+
+	Absent  []string `json:"absent,omitempty"`  // of apply: server certificates and keys that the sender lacks
+	Lineage string   `json:"lineage,omitempty"` // of replace: the directory of certbot's that Files are from
 }
+
+// The files in one of certbot's directories.
+const (
+	LineageCertificate = "fullchain.pem"
+	LineageKey         = "privkey.pem"
+)
 
 // A FileSource has the files from which a revision is read. A name is clean, has slashes, and is
 // absolute or starts in the directory of the main text.
@@ -39,13 +48,9 @@ type FileSource interface {
 // files that it names. It reads only from the source. The statements refer to the files by
 // state.StoredPrefix.
 func ReadRevision(main string, from FileSource) ([]Statement, *state.Files, error) {
-	c := &collector{from: from, Files: state.Files{Main: main, Texts: map[string][]byte{}, Data: map[string][]byte{}}}
-	f := fileParser{parser: newParser(InFile), revision: c}
-	f.open(main, Pos{File: main})
-	if len(f.statements)+len(f.errs) == 0 {
-		f.addError(&Error{Pos: Pos{File: main}, What: "it has no settings, and would remove all services"})
-	}
-	return f.statements, &c.Files, f.errs.orNil()
+	c := &collector{from: from}
+	statements, err := c.parse(main)
+	return statements, &c.Files, err
 }
 
 // A collector keeps what the parser reads of a FileSource.
@@ -53,6 +58,19 @@ type collector struct {
 	state.Files
 	from FileSource
 	size int
+
+	mayLack []string // the keywords whose files need not exist
+	absent  []string // those that do not
+}
+
+func (c *collector) parse(main string) ([]Statement, error) {
+	c.Files = state.Files{Main: main, Texts: map[string][]byte{}, Data: map[string][]byte{}}
+	f := fileParser{parser: newParser(InFile), revision: c}
+	f.open(main, Pos{File: main})
+	if len(f.statements)+len(f.errs) == 0 {
+		f.addError(&Error{Pos: Pos{File: main}, What: "it has no settings, and would remove all services"})
+	}
+	return f.statements, f.errs.orNil()
 }
 
 // take adds a file, and returns its contents.
@@ -158,13 +176,17 @@ var directoryPatterns = map[string][]string{
 }
 
 // takeFor takes all that a keyword reads, given its argument.
-func (c *collector) takeFor(keyword, name string) error {
-	names := []string{name}
-	if found, _ := c.list(name, directoryPatterns[keyword]...); len(found) > 0 { // else reading it reports the error
+func (c *collector) takeFor(keyword, arg string) error {
+	names := []string{arg}
+	if found, _ := c.list(arg, directoryPatterns[keyword]...); len(found) > 0 { // else reading it reports the error
 		names = found
 	}
 	for _, name := range names {
 		b, err := c.take(name, false)
+		if errors.Is(err, fs.ErrNotExist) && name == arg && slices.Contains(c.mayLack, keyword) {
+			c.absent = append(c.absent, name)
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -187,8 +209,15 @@ func companions(keyword, name string, contents []byte) []string {
 		return nil
 	case bytes.Contains(contents, []byte("PRIVATE KEY-----")):
 		return []string{name + ".ocsp"}
-	case path.Base(name) == "fullchain.pem":
-		return []string{name + ".ocsp", name + ".key", stem + ".key", path.Join(path.Dir(name), "privkey.pem")}
 	}
-	return []string{name + ".ocsp", name + ".key", stem + ".key"}
+	return append([]string{name + ".ocsp"}, KeyFiles(name)...)
+}
+
+// KeyFiles returns where the proxy looks for the key that a certificate's file lacks, in that order.
+func KeyFiles(certificate string) []string {
+	names := []string{certificate + ".key", strings.TrimSuffix(certificate, path.Ext(certificate)) + ".key"}
+	if path.Base(certificate) == LineageCertificate {
+		names = append(names, path.Join(path.Dir(certificate), LineageKey))
+	}
+	return names
 }

@@ -10,9 +10,10 @@ import (
 
 // ReadUpload reads a file of shared settings, and all that it names, from this machine.
 func ReadUpload(file string) (Upload, error) {
-	_, files, err := ReadRevision(filepath.Base(file), directory(filepath.Dir(file)))
-	maps.Copy(files.Data, files.Texts)
-	return Upload{Main: files.Main, Files: files.Data}, err
+	c := &collector{from: directory(filepath.Dir(file)), mayLack: []string{"ssl_certificate", "ssl_key"}}
+	_, err := c.parse(filepath.Base(file))
+	maps.Copy(c.Data, c.Texts)
+	return Upload{Main: c.Main, Files: c.Data, Absent: c.absent}, err
 }
 
 // A directory is the FileSource of this machine, with the main text in it.

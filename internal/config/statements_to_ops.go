@@ -47,6 +47,9 @@ type Plan struct {
 	// does not, because only the caller that merges it knows which services are new.
 	DefaultLimits []state.Set
 
+	// ImpliedHash are the services of a cluster for which no statement says whether they hash.
+	ImpliedHash []string
+
 	// Mentioned records which settings the statements name, for Write.
 	Mentioned *Mentioned
 
@@ -163,6 +166,9 @@ func (p Planner) plan(ctx context.Context, statements []Statement) (*Plan, Error
 	errs = append(errs, plan.allowPasswords(p, statements)...)
 	for _, s := range plan.View.Services {
 		plan.DefaultLimits = append(plan.DefaultLimits, limits.forService(s.Name)...)
+		if hash.clustered && !hash.stated[s.Name] {
+			plan.ImpliedHash = append(plan.ImpliedHash, s.Name)
+		}
 		if len(hash.opsFor(s.Name)) > 0 {
 			plan.DefaultLimits = append(plan.DefaultLimits, hashMachine(s.Name))
 		}

@@ -62,6 +62,7 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 	if err != nil {
 		return err
 	}
+	before := d.state.View()
 	res, err := d.committer.commit(ctx, c, forced)
 	if err = errors.Join(err, res.Err); err != nil && d.hasListeners() {
 		d.change.Lock()
@@ -71,6 +72,7 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 	if err != nil {
 		return err
 	}
+	defer d.warnOfLosses(ctx, before, d.state.View()) // it may read files, which clients must not wait for
 	return d.applyState()
 }
 

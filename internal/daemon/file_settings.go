@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +24,14 @@ type fileSettings struct {
 	committer committer
 
 	raising atomic.Bool // the limits of a new cluster's services are being set, see applyNewServiceLimits
+
+	unmerged atomic.Pointer[unmerged] // nil after a reload
+}
+
+// unmerged is what a start has left out of its merge.
+type unmerged struct {
+	file      *state.View
+	conflicts []state.Conflict
 }
 
 // now returns the state into which the files are merged.
@@ -38,8 +48,28 @@ func (f *fileSettings) seedInto(s reload.State, plan *config.Plan, by string) (s
 	if len(s.View.Seed) > 0 && usesRevisions(&plan.Local, s.View) {
 		return state.Command{Time: f.clock.At(time.Now()), By: by}, nil
 	}
-	ops, err := s.Merge(plan)
+	ops, conflicts, err := s.MergeAtStart(plan)
+	f.unmerged.Store(&unmerged{plan.View, conflicts})
 	return state.Command{Time: f.clock.At(time.Now()), By: by, Ops: ops}, err
+}
+
+// conflicts returns the access lists that the start could not merge, and that still differ from the file.
+func (f *fileSettings) conflicts() []state.Conflict {
+	left, now := f.unmerged.Load(), f.state.View()
+	if left == nil || now.Revision().Number > 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(left.conflicts), func(c state.Conflict) bool {
+		list := now.List(c.List)
+		return list != nil && slices.Equal(list.Entries, left.file.List(c.List).Entries)
+	})
+}
+
+// logConflicts is for the start.
+func (f *fileSettings) logConflicts(log *slog.Logger) {
+	for _, c := range f.conflicts() {
+		log.Warn("an access list stays as it was stored, without the changes in the file", "list", c.List.String(), "why", c.Reason)
+	}
 }
 
 // planStart returns the plan for a start with the command line and these statements of the file.

@@ -119,6 +119,7 @@ func (m *member) adoptSettings() {
 	logSource(m.log, m.local.Load(), m.node.View())
 	incomplete := m.file.now().IsFirstSeed(m.filePlan()) // asked first: the seed may be completed meanwhile
 	c, err := m.file.seed(m.filePlan(), "")
+	m.file.logConflicts(m.log)
 	switch {
 	case err != nil:
 		m.log.Error("compare the settings with the file", "err", err)

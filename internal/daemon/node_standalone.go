@@ -50,6 +50,7 @@ func (n standaloneNode) start(ctx context.Context, seed state.Command) error {
 		return err
 	}
 	logSource(n.daemon.log, n.daemon.local.Load(), n.View())
+	n.daemon.file.logConflicts(n.daemon.log)
 	if n.daemon.startsDespiteErrors() {
 		n.daemon.configure()
 		return nil

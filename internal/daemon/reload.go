@@ -35,6 +35,8 @@ func (d *daemon) Reload(ctx context.Context, by string, forced bool) (reply []st
 	if err != nil {
 		return nil, err
 	}
+	d.file.unmerged.Store(nil)
+	d.tellOfReload(ctx, &file.Plan.Local, before, d.state.View())
 	changes := append(config.Differences(before, d.state.View()), config.LocalDifferences(local, d.local.Load())...)
 	facts := []any{"file", local.File, "by", by, "changes", len(changes)}
 	if len(changes) > 0 {

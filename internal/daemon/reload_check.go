@@ -29,6 +29,8 @@ func (d *daemon) CheckReload(ctx context.Context, forced bool) (reply []string, 
 		return nil, err
 	}
 	local, want := d.local.Load(), &file.Plan.Local
+	d.warnOfLosses(ctx, now.View, after)
+	d.tellOfReload(ctx, want, now.View, after)
 	next := *local
 	d.applyReload(file.Plan, file.Complete)(&next)
 	next.Membership, next.Tracking = mergedMembership(next.Membership, want.Membership), want.Tracking

@@ -114,8 +114,8 @@ func TestReload(t *testing.T) {
 		{"", "service web", "", "services", "web", "web"},
 
 		{"acl 3 permit 10.0.0.0/8", "acl 3 deny 10.1.0.0/16", "acl 3 permit 10.0.0.0/8", "diff", "+ acl 3 deny", "no difference"},
-		{"acl 3 permit 10.0.0.0/8", "acl 3 deny 10.1.0.0/16", "acl 3 permit 10.0.0.0/9", "diff", "no difference", "no difference"},
-		{"acl 3 permit 10.0.0.0/8", "acl 3 deny 10.1.0.0/16", "", "diff", "no difference", "no difference"},
+		{"acl 3 permit 10.0.0.0/8", "acl 3 deny 10.200.0.0/16", "acl 3 permit 10.0.0.0/9", "diff", "+ acl 3 deny", "no difference"},
+		{"acl 3 permit 10.0.0.0/8", "acl 3 deny 10.1.0.0/16", "", "diff", "+ acl 3 deny", "no difference"},
 		{"", "acl 3 deny 10.1.0.0/16", "", "diff", "+ acl 3 deny", "+ acl 3 deny"},
 
 		// The settings of the process are in no state.

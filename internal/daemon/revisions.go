@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 	"time"
 
 	"pen/cluster"
 	"pen/internal/admin/commands"
+	"pen/internal/base/notice"
 	"pen/internal/base/wait"
 	"pen/internal/config"
 	"pen/internal/node/reload"
@@ -30,6 +33,8 @@ func (d *daemon) Revise(ctx context.Context, by string, r revision.Request, chec
 	if err := d.Revisable(); err != nil {
 		return nil, err
 	}
+	// certbot runs its hook once, and nobody is there to repeat it with force on the survivor of a pair.
+	forced = forced || r.Lineage != "" && d.Changeable(true) == nil
 	for range maxMergeTries {
 		now := d.file.now()
 		reply, err := d.reviseAt(ctx, now, by, r, check, forced)
@@ -57,47 +62,69 @@ func (d *daemon) Revisable() error {
 
 // reviseAt is one attempt of Revise, which fails if another revision comes first.
 func (d *daemon) reviseAt(ctx context.Context, now reload.State, by string, r revision.Request, check, forced bool) ([]string, error) {
-	draft, err := d.revisions.Draft(now.View, r)
+	draft, err := d.revisions.Draft(now.View, r, d.Author(by))
 	if err != nil {
 		return nil, err
 	}
-	if len(draft.Changes()) == 0 {
-		return []string{fmt.Sprint("no difference: revision ", now.View.Revision().Number)}, nil
+	for _, n := range draft.Notices { // they may also explain a refusal
+		notice.Tell(ctx, n)
 	}
 	ops := []state.Op{state.IfSeed{Sum: now.View.SeedSum()}}
 	if draft.NewText {
-		if ops, err = d.mergeDraft(ctx, now, draft); err != nil {
+		ops, err = d.mergeDraft(ctx, now, draft)
+	} else if r.Applies() {
+		ops, err = d.resolveAgain(ctx, now, draft)
+	}
+	if err != nil {
+		return nil, err
+	}
+	files := draft.Changes()
+	if len(files) > 0 {
+		add, err := d.revisions.Seal(now.View, draft.Files, d.Author(by))
+		if err != nil {
+			return nil, err
+		}
+		ops = append(ops, add)
+	}
+	after := now.View
+	if slices.ContainsFunc(ops, changesSettings) {
+		if after, err = d.commitRevision(ctx, now.View, by, r, ops, check, forced); err != nil {
 			return nil, err
 		}
 	}
-	add, err := d.revisions.Seal(now.View, draft.Files, d.Author(by))
+	d.tellOfRevision(ctx, r, draft, now.View, after)
+	changes, number := config.Differences(now.View, after), after.Revision().Number
+	switch {
+	case len(files) == 0:
+		return []string{fmt.Sprint("no difference: revision ", number)}, nil
+	case check:
+		commands.AddNote(ctx, "nothing was done")
+		return append(commands.ChangeLines(changes, len(changes)), files...), nil
+	}
+	d.log.Info("revision added", "revision", number, "by", by, "changes", len(changes), "files", len(files))
+	commands.AddNote(ctx, fmt.Sprint("revision ", number))
+	return append(commands.ChangeLines(changes, commands.MaxReportedChanges), files...), nil
+}
+
+// commitRevision checks the operations of a request and, without check, commits them. It returns the
+// settings after them.
+func (d *daemon) commitRevision(ctx context.Context, before *state.View, by string, r revision.Request, ops []state.Op, check, forced bool) (*state.View, error) {
+	c, after, err := d.previewChange(ctx, before, state.Command{Time: d.clock.At(time.Now()), Ops: ops})
 	if err != nil {
 		return nil, err
 	}
-	ops = append(ops, add)
-	c, after, err := d.previewChange(ctx, now.View, state.Command{Time: d.clock.At(time.Now()), Ops: ops})
-	if err != nil {
-		return nil, err
-	}
-	for _, b := range revision.Setbacks(d.revisions.WithFiles(now.View), after) {
+	for _, b := range revision.Setbacks(d.revisions.WithFiles(before), after) {
 		if err := r.Refusal(b); err != nil {
 			return nil, err
 		}
 		commands.AddNote(ctx, "warning: "+b.Text)
 	}
 	warnOfUnusedCertificates(ctx, after)
-	changes := config.Differences(now.View, after)
 	if check {
-		err := d.checkOnAllNodes(ctx, c)
-		commands.AddNote(ctx, "nothing was done")
-		return append(commands.ChangeLines(changes, len(changes)), draft.Changes()...), err
+		d.warnOfLosses(ctx, before, after)
+		return after, d.checkOnAllNodes(ctx, c)
 	}
-	if err := d.changeState(ctx, by, ops, forced); err != nil {
-		return nil, err
-	}
-	d.log.Info("revision added", "revision", add.Number, "by", by, "changes", len(changes), "files", len(draft.Changes()))
-	commands.AddNote(ctx, add.String())
-	return append(commands.ChangeLines(changes, commands.MaxReportedChanges), draft.Changes()...), nil
+	return after, d.changeState(ctx, by, ops, forced)
 }
 
 // warnOfUnusedCertificates names the services whose clients a renewal in the revision does not reach.
@@ -133,6 +160,27 @@ func (d *daemon) mergeDraft(ctx context.Context, now reload.State, draft *revisi
 		if f.Severity == config.SeverityWarning && f.File != "" { // the others are about the node's own file
 			commands.AddNote(ctx, "warning: "+f.Err().Error())
 		}
+	}
+	if statements, err := draft.LastStatements(); err == nil {
+		planner.AllowUnresolved = true // only its keywords count
+		planner.Resolve = func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }
+		if last, err := planner.Plan(ctx, statements); err == nil {
+			now.NewLines = reload.NewLines(last, plan)
+		}
+	}
+	return now.Merge(plan)
+}
+
+// resolveAgain returns the merge of an unchanged text, whose hosts may have moved. A name that does not
+// resolve keeps its address: new certificates must not depend on DNS.
+func (d *daemon) resolveAgain(ctx context.Context, now reload.State, draft *revision.Draft) ([]state.Op, error) {
+	planner := config.Planner{Local: *d.local.Load(), Now: time.Now(), Resolve: resolveOnce(config.SystemResolver), AllowUnresolved: true}
+	plan, err := planner.Plan(ctx, draft.Statements)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range plan.Unresolved {
+		notice.Warn(ctx, "%v: %s keeps its last address: %v", n.Pos, n.Name, n.Err)
 	}
 	return now.Merge(plan)
 }

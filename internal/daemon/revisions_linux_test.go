@@ -2,25 +2,20 @@ package daemon
 
 import (
 	"bytes"
-	"cmp"
-	"crypto/ed25519"
-	"crypto/rand"
-	"crypto/x509"
 	"encoding/json"
-	"encoding/pem"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"pen/cluster"
 	"pen/internal/admin/control"
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/state"
 	"pen/test/rig"
@@ -45,11 +40,21 @@ func (w *world) changeOver(more ...string) {
 
 // onSocket sends a command as root does on the Unix socket, and forces it on a survivor.
 func (w *world) onSocket(command string, u config.Upload) string {
+	reply := w.sendOnce(command, u)
+	if needsForce.matches(reply) {
+		return w.sendOnce("cluster force "+command, u)
+	}
+	return reply
+}
+
+// sendOnce returns the reply, followed by the notices.
+func (w *world) sendOnce(command string, u config.Upload) string {
 	input, _ := json.Marshal(u)
 	var reply strings.Builder
-	w.nodes[0].commands.Handle(w.t.Context(), control.Peer{Level: control.All}, w.expand(command), control.Duplex(&reply, bytes.NewReader(input)))
-	if needsForce.matches(reply.String()) {
-		return w.onSocket("cluster force "+command, u)
+	ctx, notices := notice.Collect(w.t.Context())
+	w.nodes[0].commands.Handle(ctx, control.Peer{Level: control.All}, w.expand(command), control.Duplex(&reply, bytes.NewReader(input)))
+	for _, n := range notices.Take() {
+		fmt.Fprintln(&reply, n)
 	}
 	return reply.String()
 }
@@ -326,14 +331,7 @@ func recordFirstBytes(t *testing.T, addr, label string, to chan<- string) {
 
 // certificateFor returns a certificate with its key that expires after that time.
 func certificateFor(t *testing.T, life time.Duration) string {
-	public, private, _ := ed25519.GenerateKey(rand.Reader)
-	template := &x509.Certificate{DNSNames: []string{"a.test"}, NotBefore: time.Now(), NotAfter: time.Now().Add(life)}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	key, keyErr := x509.MarshalPKCS8PrivateKey(private)
-	if err := cmp.Or(err, keyErr); err != nil {
-		t.Fatal(err)
-	}
-	return string(slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
+	return newKeyPair(t, life, "a.test").both()
 }
 
 func TestAnExpiredCertificateDoesNotReturn(t *testing.T) {

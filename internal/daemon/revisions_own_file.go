@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"pen/internal/admin/commands"
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/internal/node/reload"
 	"pen/internal/node/revision"
@@ -53,6 +54,8 @@ func (d *daemon) checkOwnFile(ctx context.Context, file reload.Input, now *state
 		own.PublicFiles = slices.Compact(slices.Sorted(slices.Values(slices.Concat(own.PublicFiles, local.PublicFiles))))
 		own.PasswordUses = local.PasswordUses
 		commands.AddNote(ctx, "the shared settings stay as they are until penctl apply FILE")
+	} else {
+		notice.Hint(ctx, "a reload reads only this node's own file: services, access lists and their certificates need penctl apply FILE")
 	}
 	return nil
 }

@@ -247,6 +247,7 @@ func (d *daemon) build(o proxy.Options, mayForward func() (packets, answers bool
 		Certificates: d.certificates,
 		Revisions:    &d.revisions,
 		Discoverer:   d.discoverer,
+		Conflicts:    d.file.conflicts,
 		Routing:      d.host.Routing,
 	})
 	d.control = control.New(control.Options{

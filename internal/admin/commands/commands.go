@@ -93,6 +93,8 @@ type Config struct {
 
 	Discoverer *dns.Discoverer // nil: none
 	Routing    *doctor.Routing // nil: this machine's
+
+	Conflicts func() []state.Conflict // what the start could not merge of the file; may be nil
 }
 
 // Handler carries out the commands of the control port.

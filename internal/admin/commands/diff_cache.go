@@ -11,6 +11,7 @@ import (
 
 	"pen/internal/admin/facts"
 	"pen/internal/config"
+	"pen/internal/node/reload"
 	"pen/state"
 )
 
@@ -87,4 +88,18 @@ func (h *Handler) unappliedFile(s *clusterStatus, known []facts.Problem) []facts
 		Kind: facts.FileDiffers, Node: s.nameOf(s.self()), Text: "its configuration file has changes that are not in force",
 		Why: "a restart keeps the cluster's settings; only a reload applies the file", Fix: "penctl reload check shows the changes, and penctl reload applies them",
 	}}
+}
+
+// conflictProblems reports the access lists that the start has kept as they were stored.
+func (h *Handler) conflictProblems() (all []facts.Problem) {
+	if h.Conflicts == nil {
+		return nil
+	}
+	for _, c := range h.Conflicts() {
+		all = append(all, facts.Problem{
+			Kind: facts.FileConflict, Text: "the file's changes to access list " + c.List.String() + " are not in force",
+			Why: c.Reason, Fix: reload.ConflictRemedy + "; then reload",
+		})
+	}
+	return all
 }

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/internal/node/revision"
 	"pen/state"
@@ -84,8 +85,11 @@ func (h *Handler) revisions(ctx context.Context, r request) error {
 	case v.Revision().Number == 0:
 		return replyError(r.w, revision.ErrNone)
 	}
-	for _, one := range v.Revisions() {
+	for _, one := range h.Revisions.History(v) {
 		fmt.Fprintln(r.w, one.Number, one.Time.Time().Format(time.DateTime), one.By)
+		if len(one.Changes) > 0 {
+			notice.Hint(ctx, "%s", RevisionText(one))
+		}
 	}
 	return nil
 }

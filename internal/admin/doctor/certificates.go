@@ -76,7 +76,7 @@ func endText(left time.Duration) string {
 // loadCommand returns the command that puts a new version of a file in force.
 func loadCommand(file string) string {
 	if name, stored := strings.CutPrefix(file, state.StoredPrefix); stored {
-		return "penctl replace " + name + "=FILE"
+		return "penctl replace " + name + "=FILE, and name the new key too if it has its own file; for certbot: penctl replace /etc/letsencrypt/live/NAME"
 	}
 	return "penctl reload"
 }

@@ -57,6 +57,7 @@ const (
 	NodeDown       Kind = "node_down"
 	NodeIneligible Kind = "node_ineligible"
 	FileDiffers    Kind = "file"
+	FileConflict   Kind = "file_conflict"
 	FileIgnored    Kind = "file_ignored"
 	NoRevision     Kind = "no_revision"
 	NotReplicated  Kind = "not_replicated"

@@ -92,15 +92,16 @@ func Collect(ctx context.Context) (context.Context, *List) {
 // Warn adds a warning to the request of ctx, and does nothing outside a request. The requester gets
 // it even if the request fails, so warn of a change after making it.
 func Warn(ctx context.Context, format string, args ...any) {
-	add(ctx, Notice{KindWarning, fmt.Sprintf(format, args...)})
+	Tell(ctx, Notice{KindWarning, fmt.Sprintf(format, args...)})
 }
 
 // Hint is Warn for a hint.
 func Hint(ctx context.Context, format string, args ...any) {
-	add(ctx, Notice{KindHint, fmt.Sprintf(format, args...)})
+	Tell(ctx, Notice{KindHint, fmt.Sprintf(format, args...)})
 }
 
-func add(ctx context.Context, n Notice) {
+// Tell is Warn for a notice of any kind.
+func Tell(ctx context.Context, n Notice) {
 	if l, ok := ctx.Value(listKey{}).(*List); ok {
 		l.Add(n)
 	}

@@ -63,9 +63,10 @@ func lowPortWarnings(c *subject) (all []config.Problem) {
 const serviceUser = "pen"
 
 // unreadableByServiceUser warns of files that root, who runs the check, can read but the service's
-// user can not. It skips settings with `user`, which are not meant for that unit.
+// user can not. It skips settings with `user`, which are not meant for that unit, and a site's file,
+// which penctl reads.
 func unreadableByServiceUser(l *config.Local, v *state.View) (all []config.Problem) {
-	if l.User != "" || os.Geteuid() != 0 {
+	if l.User != "" || os.Geteuid() != 0 || config.IsSiteFile(l.File) {
 		return nil
 	}
 	who, err := privileges.Lookup(serviceUser)

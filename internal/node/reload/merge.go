@@ -2,6 +2,8 @@ package reload
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"slices"
 
 	"pen/internal/config"
@@ -19,25 +21,71 @@ type State struct {
 	// Raising says that a new cluster has left the first level, and its services are to get the
 	// limits that were held back.
 	Raising bool
+	// NewLines are the settings that the files did not mention when they were last read, if that is known.
+	NewLines []state.Set
 }
 
 // Merge returns the operations that merge the files and the command line into the state. A state that
 // was restored or comes from other nodes may contain changes made through the control port. These
 // stay: only what has changed in the files since they were last read is applied.
+//
+// It refuses an ambiguous merge.
 func (f State) Merge(plan *config.Plan) ([]state.Op, error) {
+	ops, conflicts, err := f.MergeAtStart(plan)
+	for _, c := range conflicts {
+		ops, err = nil, errors.Join(err, fmt.Errorf("%v: nothing was changed; %s", c, ConflictRemedy))
+	}
+	return ops, err
+}
+
+// ConflictRemedy is the way out of a state.Conflict.
+const ConflictRemedy = "penctl diff shows what commands have changed: make those changes in the file too, or drop them with penctl revert"
+
+// MergeAtStart is Merge, but skips the lists that have a conflict. They also keep their seed, so the
+// next merge sees the same change.
+func (f State) MergeAtStart(plan *config.Plan) ([]state.Op, []state.Conflict, error) {
+	before, want, err := f.versions(plan)
+	if err != nil {
+		return nil, nil, err
+	}
+	conflicts := state.Conflicts(before, want, f.View)
+	for _, c := range conflicts {
+		want = want.WithList(c.List, before.List(c.List))
+	}
+	merge := state.Merge
+	if f.Raising { // the new default of hash is not the operator's choice of a method
+		merge = state.Overwrite
+	}
+	before = state.KeepChosenMethods(before, want, f.View, plan.ImpliedHash)
+	before = state.Restate(before, want, f.View, f.NewLines)
+	ops, err := f.complete(plan, want, merge(before, want, f.View, f.UsableLevel))
+	return ops, conflicts, err
+}
+
+// overwrite is Merge for a file that wins anyway.
+func (f State) overwrite(plan *config.Plan) ([]state.Op, error) {
+	before, want, err := f.versions(plan)
+	if err != nil {
+		return nil, err
+	}
+	return f.complete(plan, want, state.Overwrite(before, want, f.View, f.UsableLevel))
+}
+
+// versions returns the settings of the files when they were last read, and now.
+func (f State) versions(plan *config.Plan) (before, want *state.View, err error) {
+	if before, err = LastFileSettings(f.View); err != nil {
+		return nil, nil, err
+	}
+	if want, err = f.withNewServiceLimits(plan, before); err != nil {
+		return nil, nil, err
+	}
+	want, err = dns.FillAddresses(want, before, f.View)
+	return before, want, err
+}
+
+// complete adds the implicit weights and the new seed to the operations of a merge.
+func (f State) complete(plan *config.Plan, want *state.View, ops []state.Op) ([]state.Op, error) {
 	have := f.View
-	before, err := LastFileSettings(have)
-	if err != nil {
-		return nil, err
-	}
-	want, err := f.withNewServiceLimits(plan, before)
-	if err != nil {
-		return nil, err
-	}
-	if want, err = dns.FillAddresses(want, before, have); err != nil {
-		return nil, err
-	}
-	ops := state.Merge(before, want, have, f.UsableLevel)
 	if more := plan.Weights(have, ops); len(more) > 0 {
 		after, err := have.Preview(state.Command{Ops: append(ops, more...)})
 		if err != nil {
@@ -66,4 +114,28 @@ func ChangeCount(merge []state.Op) int { return len(merge) - 1 }
 func SeedOf(v *state.View) (state.SetSeed, error) {
 	b, err := state.Command{Ops: state.Ops(v)}.Append(nil)
 	return state.SetSeed{Seed: b}, err
+}
+
+// NewLines returns the settings that a plan mentions, and the last one did not.
+func NewLines(last, now *config.Plan) (lines []state.Set) {
+	keyOf := func(s state.Set) state.Set {
+		if s.Option.Global() {
+			return state.Set{Option: s.Option}
+		}
+		return state.Set{Service: s.Service, Option: s.Option}
+	}
+	known := map[state.Set]bool{}
+	for _, op := range last.Ops {
+		if set, ok := op.(state.Set); ok {
+			known[keyOf(set)] = true
+		}
+	}
+	for _, op := range now.Ops {
+		set, ok := op.(state.Set)
+		implied := set.Option == state.OptHash && slices.Contains(now.ImpliedHash, set.Service)
+		if ok && !implied && !known[keyOf(set)] {
+			lines = append(lines, set)
+		}
+	}
+	return lines
 }

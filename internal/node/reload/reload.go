@@ -52,12 +52,16 @@ func Ops(ctx context.Context, in Input) (ops []state.Op, err error) {
 			return nil, err
 		}
 	}
-	merge, err := in.Merge(want)
+	fileWins, mergeOf := classic || config.Saved(in.Statements) && !clustered, in.Merge
+	if fileWins {
+		mergeOf = in.overwrite
+	}
+	merge, err := mergeOf(want)
 	if err != nil {
 		return nil, err
 	}
 	switch {
-	case classic, config.Saved(in.Statements) && !clustered:
+	case fileWins:
 		if want, err = in.applyOnTop(ctx, merge); err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/state"
 )
@@ -25,49 +26,106 @@ type Request struct {
 	Keep     bool // a rollback keeps the current TLS files
 }
 
+// Applies reports whether the request is an apply.
+func (r Request) Applies() bool { return r.Main != "" }
+
+// Replaces reports whether the request is a replace.
+func (r Request) Replaces() bool { return !r.Applies() && !r.Rollback && r.Base == 0 }
+
+// Target returns the revision to which a rollback goes from the current one.
+func (r Request) Target(current int) int { return cmp.Or(r.To, current-1) }
+
 // A Draft is a revision that has been parsed. If it has NewText, it needs SetUses.
 type Draft struct {
 	Files      *state.Files
 	Statements []config.Statement
 	NewText    bool // its settings may differ from the current revision's
 
+	Notices []notice.Notice // where its files are not those of the request
+	Undone  []state.Edit    // what it takes back, perhaps without the requester's knowledge
+
 	source  overlay
 	current *state.Files // empty if there is none, or it cannot be read
 }
 
-// Draft returns the revision that a request asks for, given the revisions of v.
-func (k *Keeper) Draft(v *state.View, r Request) (d *Draft, err error) {
-	now := v.Revision().Number
-	current, unreadable := k.Numbered(v, now)
-	d = &Draft{source: overlay{r.Files, &state.Files{}}, current: cmp.Or(current, &state.Files{})}
-	switch {
-	case r.Rollback && r.To == 0 && now == 1:
-		err = errors.New("revision 1 is the first: there is nothing to go back to")
-	case r.Rollback:
-		if d.source.base, err = k.Numbered(v, cmp.Or(r.To, now-1)); err == nil && r.Keep {
-			d.source.base = withTLSFiles(d.source.base, d.current)
-		}
-	case r.Base != 0 && r.Base != now:
-		err = fmt.Errorf("you have edited revision %d, but the current one is %d: edit that", r.Base, now)
-	case r.Main == "":
-		d.source.base, err = current, unreadable
-	}
+// Draft returns the revision that a request of that author asks for, given the revisions of v.
+func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
+	d, err := k.chooseFiles(v, r)
 	if err != nil {
 		return nil, err
 	}
 	if d.Statements, d.Files, err = config.ReadRevision(cmp.Or(r.Main, d.source.base.Main), d.source); err != nil {
 		return nil, err
 	}
-	used := Names(d.Files)
-	for _, name := range slices.Sorted(maps.Keys(r.Files)) {
-		if !slices.Contains(used, name) {
-			return nil, fmt.Errorf("the revision uses no file %q: give NAME=FILE, with a name from penctl revisions files", name)
-		}
-	}
 	if d.NewText = !sameText(d.Files, d.current); !d.NewText {
 		d.Files.Pages, d.Files.Passwords = d.current.Pages, d.current.Passwords
 	}
+	switch {
+	case r.Rollback:
+		inheritRenewals(d.Files, d.current, d.source.base)
+		d.Files.Edits = d.source.base.Edits
+	case r.Applies():
+		inheritRenewals(d.Files, d.current)
+		d.tellOfAbsentFiles(r.Files)
+	default:
+		recordAmendment(d.current, d.Files, state.Revision{Number: v.Revision().Number + 1, By: by})
+		if err := d.checkAllUsed(); err != nil {
+			return nil, err
+		}
+	}
+	if r.Applies() || r.Replaces() && d.NewText {
+		d.Undone = undoneEdits(d.current, d.Files)
+	}
 	return d, nil
+}
+
+// chooseFiles returns a draft that knows where to take each file from.
+func (k *Keeper) chooseFiles(v *state.View, r Request) (*Draft, error) {
+	now := v.Revision().Number
+	current, unreadable := k.withAmendments(v, now)
+	d := &Draft{source: overlay{maps.Clone(r.Files), &state.Files{}}, current: cmp.Or(current, &state.Files{})}
+	pairs, err := pairsOf(v, d.current)
+	switch {
+	case err != nil:
+	case r.Rollback && r.To == 0 && now == 1:
+		err = errors.New("revision 1 is the first: there is nothing to go back to")
+	case r.Rollback:
+		if d.source.base, err = k.withAmendments(v, r.Target(now)); err == nil && r.Keep {
+			d.source.base = withTLSFiles(d.source.base, d.current)
+		}
+	case r.Base != 0 && r.Base != now:
+		err = fmt.Errorf("you have edited revision %d, but the current one is %d: edit that", r.Base, now)
+	case r.Applies():
+		d.keepCertificates(pairs, r.Absent)
+	default:
+		if d.source.base, err = current, unreadable; err == nil && r.Lineage != "" {
+			err = d.placeLineage(pairs, r.Lineage)
+		}
+	}
+	if err == nil && r.Replaces() {
+		err = d.checkSameSites(pairs)
+	}
+	return d, err
+}
+
+func (d *Draft) checkAllUsed() error {
+	used := Names(d.Files)
+	for _, name := range slices.Sorted(maps.Keys(d.source.supplied)) {
+		if !slices.Contains(used, name) {
+			return fmt.Errorf("the revision uses no file %q: give NAME=FILE, with a name from penctl revisions files", name)
+		}
+	}
+	return nil
+}
+
+func (d *Draft) tell(kind notice.Kind, format string, args ...any) {
+	d.Notices = append(d.Notices, notice.Notice{Kind: kind, Text: fmt.Sprintf(format, args...)})
+}
+
+// LastStatements returns those of the current revision. It fails if there is none.
+func (d *Draft) LastStatements() ([]config.Statement, error) {
+	statements, _, err := config.ReadRevision(d.current.Main, overlay{base: d.current})
+	return statements, err
 }
 
 // Names returns the names of all files: the main text, the other texts, and the rest.
@@ -76,12 +134,18 @@ func Names(f *state.Files) []string {
 	return slices.Concat([]string{f.Main}, texts, slices.Sorted(maps.Keys(f.Data)))
 }
 
+// sentFiles returns the pages and the passwords, as the settings name them.
+func sentFiles(f *state.Files) []string {
+	names := slices.Clone(f.Pages)
+	for _, use := range f.Passwords {
+		names = append(names, use.File)
+	}
+	return names
+}
+
 // withTLSFiles returns old with those files of current that neither uses as a page or a password.
 func withTLSFiles(old, current *state.Files) *state.Files {
-	other := slices.Concat(old.Pages, current.Pages)
-	for _, use := range slices.Concat(old.Passwords, current.Passwords) {
-		other = append(other, use.File)
-	}
+	other := append(sentFiles(old), sentFiles(current)...)
 	mixed := *old
 	mixed.Data = maps.Collect(maps.All(old.Data))
 	for name, b := range current.Data {
@@ -162,6 +226,9 @@ func (o overlay) Read(name string, text bool) ([]byte, error) {
 		if b, ok := files[name]; ok {
 			return b, nil
 		}
+	}
+	if o.base.Main == "" { // an apply
+		return nil, fmt.Errorf("%s: %w, and the current revision has no such certificate or key either", name, fs.ErrNotExist)
 	}
 	return nil, fmt.Errorf("%s: %w in the revision: supply it by adding %[1]s=FILE to the command", name, fs.ErrNotExist)
 }

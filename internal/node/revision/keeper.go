@@ -1,5 +1,6 @@
 // Package revision makes, encrypts and decrypts the revisions of the configuration that a cluster
-// keeps. It opens no file, and leaves the merge of their settings to package reload.
+// keeps. It takes their contents from no file of this machine, and leaves the merge of their settings
+// to package reload.
 package revision
 
 import (

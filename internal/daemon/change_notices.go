@@ -1,0 +1,98 @@
+package daemon
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"pen/internal/admin/commands"
+	"pen/internal/base/notice"
+	"pen/internal/config"
+	"pen/internal/node/dns"
+	"pen/internal/node/revision"
+	"pen/state"
+)
+
+// What the requester of a change is told beside the reply. A preview tells the same.
+
+// warnOfLosses names the services, certificates and chains that a change takes away.
+func (d *daemon) warnOfLosses(ctx context.Context, before, after *state.View) {
+	for _, text := range revision.Losses(d.revisions.WithFiles(before), d.revisions.WithFiles(after)) {
+		notice.Warn(ctx, "%s", text)
+	}
+}
+
+// warnOfDifferences says where the settings after a merge still differ from the files.
+func warnOfDifferences(ctx context.Context, after *state.View) {
+	file, err := after.SeedSettings()
+	if err != nil {
+		return // the merge has reported it
+	}
+	if all := config.Differences(file, after); len(all) > 0 {
+		notice.Warn(ctx, "the settings (+) still differ from the file (-), because changes by commands stay: %s; see penctl diff and penctl revert",
+			strings.Join(commands.ChangeLines(all, commands.MaxLoggedChanges), "; "))
+	}
+}
+
+// tellOfAddresses names the hosts that have moved, which the lines of a reply do not show.
+func tellOfAddresses(ctx context.Context, before, after *state.View) {
+	for _, s := range after.Services {
+		old := before.Service(s.Name)
+		if old == nil {
+			continue
+		}
+		had := map[state.Address]bool{}
+		for _, server := range dns.Servers(old) {
+			had[server.Address], had[state.Address{Host: server.Host}] = true, true
+		}
+		for _, server := range dns.Servers(s) {
+			if had[state.Address{Host: server.Host}] && !had[server.Address] {
+				notice.Hint(ctx, "service %s: %s has the new address %v", s.Name, server.Host, server.IP)
+			}
+		}
+	}
+}
+
+// tellOfReload gives the notices of a file that was merged.
+func (d *daemon) tellOfReload(ctx context.Context, file *config.Local, before, after *state.View) {
+	if l := d.local.Load(); (l.DataDir != "" || l.Clustered()) && !usesRevisions(file, after) {
+		tellOfAddresses(ctx, before, after)
+		warnOfDifferences(ctx, after)
+	}
+}
+
+// tellOfRevision gives the notices of a request that was accepted.
+func (d *daemon) tellOfRevision(ctx context.Context, r revision.Request, draft *revision.Draft, before, after *state.View) {
+	for _, e := range draft.Undone {
+		notice.Warn(ctx, "this undoes a change of %s in %s; penctl rollback restores it", e.File,
+			commands.RevisionText(revision.Summary{Revision: state.Revision{Number: e.Revision, By: e.By}}))
+	}
+	if r.Rollback {
+		tellOfRollback(ctx, r, draft, d.revisions.History(before))
+	}
+	if tellOfAddresses(ctx, before, after); !r.Replaces() || draft.NewText { // nobody watches a renewal
+		warnOfDifferences(ctx, after)
+	}
+}
+
+// tellOfRollback names the revisions that a rollback undoes. If the text stays, as after a nightly
+// renewal, the requester has probably meant an earlier one.
+func tellOfRollback(ctx context.Context, r revision.Request, draft *revision.Draft, history []revision.Summary) {
+	target, except := r.Target(history[len(history)-1].Number), ""
+	if r.Keep {
+		except = ", except for certificates, keys and CAs,"
+	}
+	for _, s := range slices.Backward(history) {
+		switch {
+		case s.Number > target && len(draft.Changes()) > 0:
+			notice.Hint(ctx, "the rollback undoes%s %s", except, commands.RevisionText(s))
+		case s.Number <= target && s.Number > 1 && s.NewText && !draft.NewText:
+			command := "penctl rollback %d keep goes back to the previous text"
+			if len(draft.Changes()) > 0 {
+				command = "a second penctl rollback restores the files, and then " + command
+			}
+			notice.Hint(ctx, "the text stays as it is: "+command, s.Number-1)
+			return
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package revision
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"pen/internal/base/textfmt"
+	"pen/proxy"
+	"pen/state"
+)
+
+// Losses returns a warning for each service that a change removes or renames, or that it leaves
+// without the certificate or the chain for a name. The views must have their files. Certificates that
+// are not stored are read from this machine.
+func Losses(before, after *state.View) (warnings []string) {
+	for _, old := range before.Services {
+		now := after.Service(old.Name)
+		if now == nil || after.IsUnusedDefault(now) && (old.Listen.Text != "" || old.HasServers()) {
+			i := slices.IndexFunc(after.Services, func(s *state.Service) bool {
+				was := before.Service(s.Name)
+				return (was == nil || before.IsUnusedDefault(was)) && s.Listen == old.Listen && (s.Listen.Text != "" || shareAServer(s, old))
+			})
+			if i < 0 {
+				warnings = append(warnings, "the change removes service "+old.Name)
+				continue
+			}
+			now = after.Services[i]
+			warnings = append(warnings, fmt.Sprintf("service %s replaces service %s, and starts afresh: what commands have set ends, such as state maint, "+
+				"remembered clients are forgotten, and sticky cookies become invalid", now.Name, old.Name))
+		}
+		if old.TLS != now.TLS || old.Files != now.Files {
+			warnings = append(warnings, lostCertificates(old, now)...)
+		}
+	}
+	return warnings
+}
+
+func shareAServer(a, b *state.Service) bool {
+	return slices.ContainsFunc(a.Servers, func(x state.Server) bool {
+		return x.Host != "" && slices.ContainsFunc(b.Servers, func(y state.Server) bool { return x.Host == y.Host && x.Port == y.Port })
+	})
+}
+
+func lostCertificates(old, now *state.Service) (warnings []string) {
+	had, has := coverageOf(old), coverageOf(now)
+	var names, chains []string
+	for _, name := range slices.Sorted(maps.Keys(had)) {
+		c := has[name]
+		if c == uncovered {
+			c = has[wildcardOf(name)]
+		}
+		if c == uncovered {
+			names = append(names, name)
+		} else if c == leafOnly && had[name] == withChain {
+			chains = append(chains, name)
+		}
+	}
+	if len(names) > 0 {
+		warnings = append(warnings, fmt.Sprintf("the change leaves service %s without a certificate for %s", now.Name, textfmt.And(names)))
+	}
+	if len(chains) > 0 {
+		warnings = append(warnings, fmt.Sprintf("the new certificate for %s lacks the chain that the old one had, so clients may refuse it: "+
+			"use the file with the intermediate certificates, such as fullchain.pem", textfmt.And(chains)))
+	}
+	return warnings
+}
+
+// A coverage is the kind of certificate that a name has.
+type coverage int
+
+const (
+	uncovered coverage = iota
+	leafOnly
+	withChain
+)
+
+// coverageOf returns the worst certificate of each name, since some clients get that one.
+func coverageOf(s *state.Service) map[string]coverage {
+	all := map[string]coverage{}
+	for _, file := range proxy.AllCertificateFiles(s) {
+		leaf, err := proxy.ReadLeaf(s.Files, file)
+		if err != nil {
+			continue // the checks of the change report it
+		}
+		c := leafOnly
+		if proxy.HasChain(s.Files, file) {
+			c = withChain
+		}
+		for _, name := range hostNames(leaf) {
+			if all[name] != leafOnly {
+				all[name] = c
+			}
+		}
+	}
+	for name := range strings.FieldsSeq(s.TLS.ACME) {
+		all[name] = withChain
+	}
+	return all
+}

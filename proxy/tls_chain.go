@@ -1,0 +1,15 @@
+package proxy
+
+import (
+	"bytes"
+
+	"pen/proxy/internal/files"
+	"pen/state"
+)
+
+// HasChain reports whether a file has more than one certificate. stored may be nil.
+func HasChain(stored *state.Files, file string) bool {
+	const limit = 4 << 20
+	text, err := files.From(stored).Read(file, limit)
+	return err == nil && bytes.Count(text, []byte("-----BEGIN CERTIFICATE-----")) > 1
+}

@@ -1,0 +1,111 @@
+package state
+
+import "slices"
+
+// Some keywords stand for several options, which a merge must take from the same side.
+
+// optionsOf has the options of each keyword in ascending order: the number and the name of an access
+// list, for example.
+var optionsOf = func() map[string][]Option {
+	all := map[string][]Option{}
+	for _, o := range Options() {
+		all[o.String()] = append(all[o.String()], o)
+	}
+	return all
+}()
+
+// keywordDiffers reports whether two getters disagree about the keyword of o.
+func keywordDiffers(o Option, a, b func(Option) Value) bool {
+	return slices.ContainsFunc(optionsOf[o.String()], func(part Option) bool { return a(part) != b(part) })
+}
+
+// Restate returns a copy of base with which a merge applies these lines of want, although they set
+// what base has already. That is for new lines that spell out a default.
+func Restate(base, want, have *View, lines []Set) *View {
+	restated := base.WithFiles(nil) // which copies the services
+	for _, line := range lines {
+		b, w, h := restated.Service(line.Service), want.Service(line.Service), have.Service(line.Service)
+		var wanted, running, last func(Option) Value
+		target := optionTarget{Global: &restated.Global}
+		switch {
+		case line.Option.Global():
+			last, wanted, running = base.Global.Get, want.Global.Get, have.Global.Get
+		case b == nil || w == nil || h == nil:
+			continue
+		default:
+			last, wanted, running, target.Settings = b.Get, w.Get, h.Get, &b.Settings
+		}
+		if !keywordDiffers(line.Option, last, wanted) {
+			for _, o := range optionsOf[line.Option.String()] {
+				options[o].set(target, running(o))
+			}
+		}
+	}
+	return restated
+}
+
+// A method is what the keyword balance sets.
+type method struct {
+	hash                           Hash
+	leastConn, weight, prio, turns bool
+}
+
+func (s *Settings) method() method {
+	return method{s.Hash, s.LeastConn, s.Weight, s.Prio, s.WeightedRoundRobin != WeightedOff}
+}
+
+// A stickiness is what the keyword sticky sets.
+type stickiness struct {
+	off    bool
+	cookie string
+}
+
+func (s *Settings) stickiness() stickiness {
+	return stickiness{s.RoundRobin || s.WeightedRoundRobin == WeightedOn, s.HTTP.Cookie}
+}
+
+// KeepChosenMethods returns a copy of base with which a merge keeps the method that a command has chosen
+// for one of these services, although a change of sticky has given the file another default method.
+func KeepChosenMethods(base, want, have *View, services []string) *View {
+	base = base.WithFiles(nil) // which copies the services
+	for _, name := range services {
+		b, w, h := base.Service(name), want.Service(name), have.Service(name)
+		if b != nil && w != nil && h != nil && b.RoundRobin != w.RoundRobin && b.hasImpliedMethod() && w.hasImpliedMethod() && h.method() != b.method() {
+			b.Hash = w.Hash
+		}
+	}
+	return base
+}
+
+// hasImpliedMethod reports whether the method is that of a cluster's file without balance, which
+// depends on sticky.
+func (s *Settings) hasImpliedMethod() bool {
+	if s.RoundRobin {
+		return s.method() == method{}
+	}
+	return s.method() == method{hash: HashMachine} || s.method() == method{hash: HashOn}
+}
+
+// mergeMethod sets the method and the stickiness of s, each wholly from want or from have.
+func (s *Settings) mergeMethod(base, want, have *Settings) {
+	sameSpelling := have.RoundRobin == base.RoundRobin && have.WeightedRoundRobin == base.WeightedRoundRobin
+	if sameSpelling && have.method() == base.method() && have.stickiness() == base.stickiness() {
+		have = want // no command has interfered
+	}
+	balance, sticky := have, have
+	if want.method() != base.method() {
+		balance = want
+	}
+	if want.stickiness() != base.stickiness() {
+		sticky = want
+	}
+	s.Hash, s.LeastConn, s.Weight, s.Prio = balance.Hash, balance.LeastConn, balance.Weight, balance.Prio
+	s.WeightedRoundRobin, s.RoundRobin, s.HTTP.Cookie = balance.WeightedRoundRobin, sticky.RoundRobin, sticky.HTTP.Cookie
+	// WeightedOn is a part of both.
+	switch off := sticky.stickiness().off; {
+	case s.WeightedRoundRobin != WeightedOn:
+		s.RoundRobin = off
+	case !off:
+		s.WeightedRoundRobin = WeightedSticky
+	}
+}
