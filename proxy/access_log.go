@@ -103,6 +103,8 @@ const (
 	Misdirected                    // a request for another service than that of the handshake
 	ServiceFull                    // the target service of a route was at conn_max
 	Banned                         // by the ban command
+	Misnamed                       // the header of client_from is malformed
+	RequestRate                    // the client exceeded request_rate
 	ACMECrowded                    // too many concurrent ACME challenge requests
 	ACMEChallenge                  // an ACME challenge was answered
 	Redirected                     // by redirect
@@ -143,6 +145,7 @@ var causeNames = [causes]string{
 	NodeStandsBy: "standby", ClosedByOperator: "operator", ShutDown: "shutdown", ServerUnreachable: "server_unreachable",
 	Moved: "moved", Evicted: "evicted", ListenerClosed: "listener_closed", ServerDown: "server_down",
 	Responded: "respond", ResponseTimeout: "response_timeout", Stalled: "stalled", Banned: "banned", Maintenance: "maintenance",
+	Misnamed: "client_from", RequestRate: "request_rate",
 }
 
 // causeOfSelection returns why a selection found no server for the client.

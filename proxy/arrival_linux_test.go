@@ -14,7 +14,8 @@ import (
 var whenOptionsApply = map[string]string{
 	eachRequest: `listen client_acl source proxy_out transparent keepalive tcp_nodelay idle_timeout
 		ssl_servers ssl_servers_ca_file ssl_servers_name redirect error_page acme_dir http_reuse http_log
-		cookie cookie_attributes respond response_timeout maintenance`,
+		cookie cookie_attributes respond response_timeout maintenance
+		client_from request_rate client_prefix client_exempt_acl`,
 	"at each request that needs a server": `roundrobin hash weight prio stubborn leastconn weighted_roundrobin
 		timeout blacklist tracking clients_max queue queue_timeout slow_start follow retries`,
 	"through the state of its server": `resolve discover_keep health health_interval health_fast_interval
@@ -23,7 +24,7 @@ var whenOptionsApply = map[string]string{
 	atStart: `protocol http http_forwarded dummy proxy_in ssl_client_certificate ssl_ca_file ssl_ca_path
 		ssl_sni_path ssl_ciphers ssl_option ssl_alpn`,
 	"at a connection's start, and its answers do not depend on it": `conn_max pending_max accept_max backlog
-		client_conn_max client_rate client_prefix client_exempt_acl serve_standby ssl_certificate ssl_key
+		client_conn_max client_rate serve_standby ssl_certificate ssl_key
 		ssl_ocsp_response acme`,
 	"never to a request": `tcp_fastclose dsr_if tarpit_acl idlers survive udp_dns`,
 }
@@ -57,6 +58,11 @@ func (s *keptRig) maint(service string) {
 	s.apply(s.serverIn(service, 1, "B"), state.SetServer{Service: service, Fields: state.FieldState, Server: state.Server{State: state.Maint}})
 }
 
+func (s *keptRig) trustLoopback() {
+	s.addEntry("cdn", true, "127.0.0.1")
+	s.set(state.OptClientFrom, state.Text("X-Forwarded-For cdn"))
+}
+
 var keptCases = []keptCase{
 	{"new server", follows, nil, func(s *keptRig) { s.apply(s.serverIn("a", 0, "B")) }},
 	{"new route", follows, nil, func(s *keptRig) {
@@ -69,6 +75,9 @@ var keptCases = []keptCase{
 	{"source", follows, nil, setting(state.OptSource, state.Text("127.0.0.5"))},
 	{"proxy_out", follows, nil, setting(state.OptProxyOut, state.Int(int(state.ProxyV1)))},
 	{"client_acl", follows, setting(state.OptClientACL, state.Int(1)), func(s *keptRig) { s.apply(denyLoopback) }},
+	{"client_from", follows, nil, (*keptRig).trustLoopback},
+	{"list of client_from", follows, (*keptRig).trustLoopback, func(s *keptRig) { s.apply(state.RemoveNamedACL{Name: "cdn"}) }},
+	{"request_rate", follows, nil, func(s *keptRig) { s.set(state.OptRequestRate, state.Text("1/86400")); s.newClient(false).get() }},
 	{"list of a server", follows, nil, func(s *keptRig) {
 		s.apply(denyLoopback, s.serverIn("a", 1, "B"), state.SetServer{Service: "a", Fields: state.FieldACL, Server: state.Server{ACL: state.Numbered(1)}})
 	}},

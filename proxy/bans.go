@@ -34,7 +34,9 @@ func (l *loop) closeBannedBy(bans *acl.Bans) {
 		return
 	}
 	l.conns.all(func(c *conn) {
-		if c.phase != phaseProxyHeader && bans.Has(c.client) {
+		// Behind a trusted peer, only a stream or a tunnel belongs to one client.
+		own := c.half[clientSide].is(hasPeer) && c.half[clientSide].flags&(speaksHTTP|isStream) != speaksHTTP
+		if c.phase != phaseProxyHeader && (bans.Has(l.peerOf(c)) || own && bans.Has(c.client)) {
 			l.flushAndClose(c, Banned)
 		}
 	})

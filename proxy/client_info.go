@@ -22,8 +22,8 @@ type ClientInfo struct {
 	NextReason string // why that one: roundrobin, hash, weight, prio, known, follow, failover, emergency, abuse, denied, none
 
 	// Refusal is why a new connection from the client would be refused now, or would have to wait:
-	// banned, denied, client_conn_max, client_rate, maintenance, respond, full, all_down, servers_full,
-	// no_server. Empty if it would be served.
+	// banned, denied, client_conn_max, client_rate, request_rate, maintenance, respond, full, all_down,
+	// servers_full, no_server. Empty if it would be served.
 	Refusal string
 	// Refused is the client's latest refusal. It is zero if unknown: only the last client refused
 	// for each reason is remembered.
@@ -84,6 +84,8 @@ func (f *frontend) previewRefusal(e *engine, client netip.Addr, why affinity.Rea
 		return limit.String()
 	case why == affinity.ByDenial:
 		return backend.RefusedACL.String()
+	case f.isOverRate(client):
+		return RequestRate.String()
 	case f.inMaintenance(client):
 		return Maintenance.String()
 	case f.settings.Load().HTTP.Respond >= http.StatusBadRequest && f.router.Load() == nil && f.backend.Permits(f.settings.Load().ClientACL, client):

@@ -46,13 +46,16 @@ func (f *frontend) limitClients(sv *state.Service, e *engine) {
 // to the client.
 func (f *frontend) countedClients(client netip.Addr) *clientCounts {
 	counts := f.clientCounts.Load()
-	if counts == nil || !client.IsValid() {
-		return nil
-	}
-	if exempt := f.backend.Spec().ClientLimits.Exempt; !exempt.None() && f.backend.Permits(exempt, client) {
+	if counts == nil || f.isExempt(client) {
 		return nil
 	}
 	return counts
+}
+
+// isExempt reports whether a client has no limits.
+func (f *frontend) isExempt(client netip.Addr) bool {
+	exempt := f.backend.Spec().ClientLimits.Exempt
+	return !client.IsValid() || !exempt.None() && f.backend.Permits(exempt, client)
 }
 
 // admitClient counts a new connection of a client and returns the table that counts it. If the

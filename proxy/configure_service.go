@@ -39,6 +39,7 @@ type builtService struct {
 	tls        *certs.Store
 	router     *router
 	rules      *httpRules
+	requests   *requestCounts
 	files      loadedFiles
 	challenges map[string]string // see Issued.HTTPChallenges
 	routedTo   bool
@@ -57,6 +58,7 @@ func (p *Proxy) buildService(view *state.View, sv *state.Service, all map[string
 		protocols: new(clientProtocols(&sv.Settings, view.Level())),
 		router:    newRouter(view, sv.Routes, all, f.router.Load()),
 		rules:     newHTTPRules(sv),
+		requests:  newRequestCounts(&sv.Settings, f.requestLimit.clients.Load()),
 	}
 	b.terms = newTerms(f, view, &sv.Settings, store, b.router)
 	b.terms.ended = b.terms.ended || p.handedOver
@@ -100,6 +102,7 @@ func (b *builtService) publish() {
 	f.tls.Store(b.tls)
 	f.router.Store(b.router)
 	f.httpRules.Store(b.rules)
+	f.requestLimit.clients.Store(b.requests)
 	f.routedTo.Store(b.routedTo)
 	f.setHTTPChallenges(b.challenges)
 	f.useFiles(b.files)

@@ -158,7 +158,7 @@ func (u *serviceUse) awaitsOwnRequests(f *frontend, x *httpExchange, at time.Tim
 		burst = limitedBurst
 	}
 	switch {
-	case len(u.burst) >= burst && !x.stream.IsGRPC() && (limited || !f.sharesServers()):
+	case len(u.burst) >= burst && !x.stream.IsGRPC() && (limited || !f.sharesServers(x.isProxied())):
 		return true
 	case !limited || u.server == nil:
 		return false

@@ -15,6 +15,7 @@ import (
 // that sends one HTTP/1.1 request, so it needs none of its own.
 //
 //	request head           Exchange.FromClient parses it, refuses what is ambiguous, and sets X-Forwarded-*
+//	client                 Identify, see client_from.go
 //	route                  Route, which also says what the Exchange edits; stays, on a kept server connection
 //	choice of server       beginSelection; suits and poolKey say which idle connections may be used
 //	request to the server  prepare
@@ -48,6 +49,8 @@ func (x *httpExchange) stays(f *frontend, v *backend.Server, now state.Time) boo
 	switch {
 	case x.plan.service != f, x.from.arrival.stale && !x.Quiet(): // the response that is due will be the last
 		return false
+	case x.Client() != x.from.addr:
+		return false
 	case !x.Tracked():
 		return f.backend.Admits(v, x.from.addr)
 	}
@@ -62,27 +65,30 @@ func (x *httpExchange) mustLeave(f *frontend, v *backend.Server, now state.Time)
 // prepare returns the first output of the Exchange as a server of f gets it.
 func (x *httpExchange) prepare(f *frontend, out []byte) []byte {
 	x.epoch = f.dialEpoch.Load() // before any setting is read
-	if x.reused, x.shared = false, f.sharesServers(); x.stream != nil || x.shared {
+	if x.reused, x.shared = false, f.sharesServers(x.isProxied()); x.stream != nil || x.shared || x.isProxied() {
 		return x.Borrow(out)
 	}
 	return out
 }
 
-// sharesServers reports whether all clients of f share its server connections. A connection that
-// carries a client's address, in a PROXY header or as its source, belongs to that client.
-func (f *frontend) sharesServers() bool {
+// sharesServers reports whether clients of f share its server connections; proxied ones need no
+// http_reuse for that. A connection that carries a client's address, in a PROXY header or as its
+// source, belongs to that client.
+func (f *frontend) sharesServers(proxied bool) bool {
 	settings := f.settings.Load()
-	return settings.HTTP.Reuse && !f.sendsProxyHeader() && !settings.Transparent
+	return (settings.HTTP.Reuse || proxied) && !f.sendsProxyHeader() && !settings.Transparent
 }
 
 // poolKey returns where the request's connection to server v of f is kept while it is idle. It
-// returns false if the connection stays with its client instead.
+// returns false if the connection stays with its client instead, or ends with the request.
 func (x *httpExchange) poolKey(f *frontend, v *backend.Server) (poolKey, bool) {
 	switch {
 	case x.stream == nil:
-		return poolKey{service: f, server: v}, x.Borrows() && f.sharesServers()
-	case x.shared && f.sharesServers() && !x.HasLogin():
+		return poolKey{service: f, server: v}, x.Borrows() && f.sharesServers(x.isProxied())
+	case x.shared && f.sharesServers(x.isProxied()) && !x.HasLogin():
 		return poolKey{service: f, server: v, grpc: x.stream.IsGRPC()}, true
+	case x.isProxied(): // the next stream may be another client's
+		return poolKey{}, false
 	}
 	return x.stream.ownKey(f), true
 }
@@ -90,7 +96,7 @@ func (x *httpExchange) poolKey(f *frontend, v *backend.Server) (poolKey, bool) {
 // explainsRefusal reports whether a client that gets no server of f is sent an error response.
 // Otherwise the connection is just closed, as by the original pen.
 func (x *httpExchange) explainsRefusal(f *frontend, sel *backend.Selection) bool {
-	return x.stream != nil || f != x.entry || sel.RefusedByQueue() || f.errorPage.Load() != nil || f.settings.Load().HTTP.Reuse
+	return x.stream != nil || x.isProxied() || f != x.entry || sel.RefusedByQueue() || f.errorPage.Load() != nil || f.settings.Load().HTTP.Reuse
 }
 
 // wantsRestOfRequest reports whether a server that has answered a stream early is going to read the

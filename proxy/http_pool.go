@@ -100,7 +100,7 @@ func (key poolKey) unwanted(c *idleConn, now state.Time) bool {
 	case key.owner != nil:
 		return b.MustLeave(c.server, key.owner.from.addr, now) || b.HasWaiting() && !c.conn.login
 	default:
-		return b.IsLeaving(c.server, now) || !key.service.sharesServers()
+		return b.IsLeaving(c.server, now) || !key.service.sharesServers(c.conn.proxied)
 	}
 }
 

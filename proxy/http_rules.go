@@ -40,13 +40,23 @@ type requestPlan struct {
 	destination
 	cookies *cookie.Table // nil: the service has none
 	named   int           // the server that the request's cookie names, or state.None
+
+	overRate *destination // the verdict of limitRate; nil: within the rates
+	rated    bool         // there is such a verdict, and the request has not begun
+	naming   naming
+}
+
+// Identify finds the entry and the client of a request.
+func (x *httpExchange) Identify(peer netip.Addr, fields []byte) (client netip.Addr) {
+	x.entry = x.from.arrival.entry()
+	client, x.plan.naming = x.entry.namedClient(peer, fields)
+	return client
 }
 
 // Route decides about a request, and returns what the Exchange is to change in it.
 func (x *httpExchange) Route(head []byte) (_ http1.Edits, edited bool) {
 	p, a := &x.plan, x.from.arrival
-	x.entry = a.entry()
-	p.destination, p.cookies = x.entry.dispatch(x.from, head), nil
+	p.destination, p.cookies = x.dispatch(head), nil
 	if a.stale && (a.mayBypass() || x.stream == nil && a.isOverdue()) {
 		p.destination = destination{cause: Misdirected, response: staleClient}
 	}
@@ -69,6 +79,27 @@ func (x *httpExchange) Route(head []byte) (_ http1.Edits, edited bool) {
 		Entry: entry.headers, Routed: routed.headers, Path: p.path, Strip: p.strip, SetsCookie: p.cookies != nil,
 		Timeout: cmp.Or(routed.timeout, entry.timeout), Port: x.localPort(), Subject: x.from.subject, Certificate: x.from.certificate,
 	}, true
+}
+
+// dispatch finds the destination of a request. The client of a trusted peer first passes the checks
+// that others pass when they connect.
+func (x *httpExchange) dispatch(head []byte) destination {
+	f, from := x.entry, x.from
+	switch from.addr = x.Client(); {
+	case !x.isProxied():
+	case x.plan.naming == clientMisnamed:
+		return destination{cause: Misnamed, response: misnamed}
+	case f.backend.Banned(from.addr):
+		return destination{cause: Banned, response: forbidden}
+	case f.backend.DeniedByACL(from.addr):
+		return destination{cause: ClientDenied, response: forbidden}
+	}
+	d := f.dispatch(from, head)
+	if to := d.service; x.isProxied() && to != nil && to != f && to.backend.DeniedByACL(from.addr) {
+		return destination{answerer: to, cause: ClientDenied, response: forbidden}
+	}
+	x.limitRate(&d, from.addr)
+	return d
 }
 
 // localPort returns the port to which the client has connected; 0 on a Unix socket.
@@ -117,12 +148,12 @@ func (x *httpExchange) fromServer(scratch *[]byte, data []byte, v *backend.Serve
 }
 
 // wire serialises one of pen's own responses, with the header rules applied.
-func (x *httpExchange) wire(r ownResponse, to http1.Request) (head, body string) {
+func (x *httpExchange) wire(r ownResponse, to http1.Request, kept bool) (head, body string) {
 	var unrouted *http1.Edits
 	if rules := x.entry.httpRules.Load(); rules != nil {
 		unrouted = &http1.Edits{Entry: rules.headers, Port: x.localPort(), Subject: x.from.subject, Certificate: x.from.certificate}
 	}
-	head, body = r.Wire(to)
+	head, body = r.Wire(to, kept)
 	return x.EditOwn(head, unrouted), body
 }
 

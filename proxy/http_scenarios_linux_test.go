@@ -385,7 +385,7 @@ var rigCells = []struct {
 }{{100, false}, {0, true}, {0, false}, {100, true}}
 
 func TestHTTPScenarios(t *testing.T) {
-	for _, scenario := range slices.Concat(httpScenarios, ruleScenarios, poolScenarios) {
+	for _, scenario := range slices.Concat(httpScenarios, ruleScenarios, poolScenarios, clientScenarios) {
 		t.Run(scenario.name, func(t *testing.T) {
 			checkLeaks(t)
 			var cells sync.WaitGroup // at once, since they mostly wait

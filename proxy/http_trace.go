@@ -74,6 +74,9 @@ func (x *httpExchange) trace(m *requestMeter, c requestCarrier, shard int, clien
 
 // RequestBegun implements http1.Observer.
 func (x *httpExchange) RequestBegun(head []byte) {
+	if x.plan.rated, x.plan.overRate = false, nil; x.plan.naming == clientUnnamed && head != nil {
+		x.entry.unnamedRequests.Add(1)
+	}
 	t := &x.traces
 	r := requestTrace{began: t.meter.now()}
 	if x.entry.mayLogRequests() && t.meter.engine.hooks.Load().OnHTTP != nil {

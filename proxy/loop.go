@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"fmt"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,7 @@ type loop struct {
 	dump      Dump       // how traffic is dumped in this turn
 
 	conns            slab
+	peers            []netip.Addr              // by slab index, see peerOf
 	queued           map[int32]*backend.Waiter // by slab index, in phaseQueued
 	hellos           map[int32]awaitedHello    // by slab index, in phaseClientHello
 	handshakes       map[int32]*handshake      // by slab index, in phaseHandshake and phaseServerHandshake

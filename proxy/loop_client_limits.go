@@ -48,8 +48,9 @@ func (c *conn) countedIn() uint8 { return uint8(c.half[clientSide].flags >> coun
 
 // countClient counts a connection that was opened before per-client limits were configured.
 func (c *loopConn) countClient() {
-	if counts := c.frontend.countedClients(c.client); counts != nil && c.phase != phaseProxyHeader && !c.half[clientSide].is(isStream) && c.countedIn() != counts.mark {
-		counts.count(c.client)
+	peer := c.loop.peerOf(c.conn)
+	if counts := c.frontend.countedClients(peer); counts != nil && c.phase != phaseProxyHeader && !c.half[clientSide].is(isStream) && c.countedIn() != counts.mark {
+		counts.count(peer)
 		c.setCounted(counts)
 	}
 }
@@ -61,6 +62,6 @@ func (l *loop) uncountClient(c *conn) {
 		return
 	}
 	if counts := c.frontend.clientCounts.Load(); counts != nil && counts.mark == mark {
-		counts.uncount(c.client)
+		counts.uncount(l.peerOf(c))
 	}
 }

@@ -97,6 +97,7 @@ const (
 	hadBuffers                        // client: at the last measureBuffers
 	countsBytes                       // client: a candidate that checkBytes may bring forward
 	inAnyMode                         // client: see conn.stays
+	hasPeer                           // client: see peerOf
 )
 
 // The top two flag bits of the client's half hold the mark of the clientCounts table that counts

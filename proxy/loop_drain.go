@@ -40,7 +40,7 @@ func (l *loop) census() []connUse {
 		}
 		use := connUse{frontend: c.frontend, server: c.server, stream: c.half[clientSide].is(isStream)}
 		if c.countedIn() != 0 {
-			use.client = c.client
+			use.client = l.peerOf(c)
 		}
 		all = append(all, use)
 	})

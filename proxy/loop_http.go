@@ -34,6 +34,9 @@ type httpState struct {
 	repeated     bool      // the request is sent for the second time
 	restarted    bool      // the client's connection has had an earlier request
 	inputDropped bool      // the client may still be sending, see dropRerouted
+
+	keptAfterAnswer bool   // see keepsAfterAnswer
+	toSkip          uint32 // see skipBody
 }
 
 // httpStates holds the HTTP state of a loop's connections, indexed like the slab.
@@ -103,7 +106,7 @@ func (l *loop) awaitRequest(c *conn, from requester, settings *state.HTTP, addrs
 func (l *loop) readFirstRequest(c *conn) {
 	h, d := l.http.at(c.index), &c.half[clientSide]
 	for c.phase == phaseRequest && d.flags&(readable|readEnded) == readable {
-		if in := l.readRequests(c, h); len(in) > 0 {
+		if in := h.skipBody(c, l.readRequests(c, h)); len(in) > 0 {
 			l.dispatchFirstRequest(c, h, in)
 		}
 	}
@@ -138,6 +141,7 @@ func (l *loop) dispatchFirstRequest(c *conn, h *httpState, in []byte) {
 	h.headDone(f)
 	l.wheel.remove(&l.conns, c)
 	c.phase = phaseConnecting
+	l.assumeClient(c, h)
 	if l.routeRequest(c, h, out) {
 		l.sendRequest(c, h, h.prepare(c.frontend, out))
 	}

@@ -32,6 +32,7 @@ func (l *loop) releaseServer(c *conn, h *httpState, why Cause) {
 		return
 	}
 	h.Restart()
+	l.assumeClient(c, h)
 	h.headDone(c.frontend)
 	h.repeated, h.restarted, c.lastActive = false, true, l.tick
 	l.wheel.add(&l.conns, c, l.deadline(c))
@@ -51,6 +52,10 @@ func (l *loop) leaveServer(c *conn, h *httpState, why Cause) {
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.cause = why
 		l.reportClosed(c, a)
+	}
+	if c.server == nil { // pen has answered
+		c.phase = phaseRequest
+		return
 	}
 	l.dropServer(c, h, why == Answered)
 }

@@ -22,6 +22,8 @@ type serverConn struct {
 	limit int        // its server's hard limit when it was made
 	login bool       // it has carried NTLM or Negotiate
 
+	proxied bool // its latest request came from a trusted peer
+
 	http2  *http2.Client // nil: the server speaks HTTP/1
 	broken bool          // the connection has failed, rather than one stream
 	sent   int           // bytes of frames since the current request began
@@ -134,7 +136,7 @@ func (l *loop) park(c *conn, h *httpState) bool {
 	if s.login = s.login || h.HasLogin(); h.MayHaveLeftBody() && s.http2 == nil && !s.login {
 		return false
 	}
-	s.user, s.flags, h.server = nil, u.flags&socketFlags, nil
+	s.user, s.flags, s.proxied, h.server = nil, u.flags&socketFlags, h.isProxied(), nil
 	u.fd, u.tls = -1, nil
 	u.gen++
 	l.idleServers.put(key, idleConn{s, c.server, c.selection, l.now}, l.stateTime)

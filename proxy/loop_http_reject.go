@@ -56,8 +56,8 @@ func (l *loop) refuseRequest(c *conn, f *frontend, why Cause) {
 	l.sendLastAnswer(c, f.refusalResponse(h.entry, why), h.Request())
 }
 
-// sendLastAnswer sends a response of pen's own and then closes the connection. A server that has
-// received part of a request is reset.
+// sendLastAnswer sends a response of pen's own and then closes the connection, unless that is
+// keptAfterAnswer. A server that has received part of a request is reset.
 func (l *loop) sendLastAnswer(c *conn, response ownResponse, to http1.Request) {
 	h, d, u := l.http.at(c.index), &c.half[clientSide], &c.half[serverSide]
 	l.setCause(c, response.cause)
@@ -71,7 +71,7 @@ func (l *loop) sendLastAnswer(c *conn, response ownResponse, to http1.Request) {
 		l.dropPending(d) // it never reached a server
 	}
 	c.phase, c.lastActive = phaseLastAnswer, l.tick
-	h.unsent[0], h.unsent[1] = h.wire(response, to)
+	h.unsent[0], h.unsent[1] = h.wire(response, to, h.keptAfterAnswer)
 	h.answeredItself(response, len(h.unsent[1]))
 	l.wheel.add(&l.conns, c, l.deadline(c))
 	l.continueLastAnswer(c)
@@ -80,6 +80,10 @@ func (l *loop) sendLastAnswer(c *conn, response ownResponse, to http1.Request) {
 // continueLastAnswer writes as much of that response as the socket takes.
 func (l *loop) continueLastAnswer(c *conn) {
 	h, d := l.http.at(c.index), &c.half[clientSide]
+	if h.keptAfterAnswer && h.unsent == [2]string{} && !c.queued {
+		l.resumeAfterAnswer(c, h)
+		return
+	}
 	for head, body := &h.unsent[0], &h.unsent[1]; len(*head)+len(*body) > 0; {
 		n := copy(l.buf, *head)
 		n += copy(l.buf[n:], *body)
@@ -98,14 +102,17 @@ func (l *loop) continueLastAnswer(c *conn) {
 			a.sent += uint64(n)
 		}
 		ofHead := min(n, len(*head))
-		if *head, *body = (*head)[ofHead:], (*body)[n-ofHead:]; len(*head)+len(*body) == 0 && h.stream == nil {
+		if *head, *body = (*head)[ofHead:], (*body)[n-ofHead:]; len(*head)+len(*body) == 0 && h.stream == nil && !h.keptAfterAnswer {
 			c.half[clientSide].sendCloseNotify() // no need to wait for it: the response has a length
 			sock.Shutdown(d.fd)
 		}
 	}
-	if h.stream != nil {
+	switch {
+	case h.stream != nil:
 		l.close(c)
-		return
+	case h.keptAfterAnswer:
+		l.queueTurn(c)
+	default:
+		l.discardRequests(c)
 	}
-	l.discardRequests(c)
 }

@@ -9,7 +9,7 @@ func (l *loop) moveTo(c *conn, to *frontend) Cause {
 	if to == from {
 		return causeUnset
 	}
-	counts, why := to.admitRouted(c.client, l.now)
+	counts, why := to.admitRouted(l.peerOf(c), l.now)
 	if why != causeUnset {
 		return why
 	}
@@ -37,9 +37,11 @@ func (l *loop) routeRequest(c *conn, h *httpState, out []byte) bool {
 		}
 		return why == causeUnset
 	}
-	h.entry.countAnswer(d.cause, c.client)
+	answerer := cmp.Or(d.answerer, h.entry)
+	answerer.countAnswer(d.cause, c.client)
 	if d.response != nil {
-		l.sendLastAnswer(c, ownResponse{Response: d.response, service: cmp.Or(d.answerer, h.entry), cause: d.cause, err: d.err}, h.Request())
+		h.keptAfterAnswer = l.keepsAfterAnswer(c, h)
+		l.sendLastAnswer(c, ownResponse{Response: d.response, service: answerer, cause: d.cause, err: d.err}, h.Request())
 	} else {
 		l.awaitChallenge(c, h, d.challenge)
 	}

@@ -189,6 +189,7 @@ type frontend struct {
 	lastHTTP2Faulty [http2.Faults]tally.LastClient
 	ownResponses    ownResponses
 	maintenance503s atomic.Uint64
+	unnamedRequests atomic.Uint64   // see clientUnnamed
 	serverless      tally.Responses // to requests that no server had
 	waits           waitCounts
 	protocolHints   [protocolCount]protocolHints
@@ -219,6 +220,7 @@ type frontend struct {
 	lastLimited  [2]tally.LastClient
 	limitLogged  atomic.Uint64 // the sum of limited at the last log line
 	limitLog     tally.LogLimiter
+	requestLimit requestLimit
 
 	fullSignal wait.Signal      // wakes runEviction when a client finds no connection slot
 	unplaced   atomic.Int64     // such clients outside any backlog, since the last eviction step

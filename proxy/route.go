@@ -178,12 +178,14 @@ func badTarget(why error) destination {
 	return destination{cause: BadRequest, response: http1.FaultTarget.ErrorResponse(), err: why}
 }
 
-// countAnswer counts a request that was answered at its entry, if that is a refusal.
+// countAnswer counts a request that pen has answered for f, if that is a refusal.
 func (f *frontend) countAnswer(why Cause, client netip.Addr) {
 	switch why {
 	case BadRequest:
 		f.countFault(http1.FaultTarget, client)
-	case NoRoute, Misdirected:
+	case ClientDenied:
+		f.backend.CountDenied(client)
+	case NoRoute, Misdirected, Banned, Misnamed, RequestRate:
 		f.reject(why, client)
 	}
 }

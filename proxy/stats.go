@@ -271,9 +271,10 @@ func (p *Proxy) counters(f *frontend) ServiceStats {
 	}
 	st.HTTP = HTTPStats{
 		OwnResponses: f.ownResponses.counts(), Maintenance: f.maintenance503s.Load(), IdleConns: int(f.idleServerConns.Load()),
-		Reused: f.reusedServerConns.Load(), Repeated: f.repeatedRequests.Load(),
+		Reused: f.reusedServerConns.Load(), Repeated: f.repeatedRequests.Load(), Unnamed: f.unnamedRequests.Load(),
 	}
 	f.clientStats(&st)
+	f.requestRateStats(&st)
 	st.Max, st.Used, st.Last = f.connNumbers.usage()
 	st.Foreign = int(f.foreign.Load())
 	st.Used += st.Foreign
@@ -289,6 +290,8 @@ type HTTPStats struct {
 	IdleConns    int            // server connections that wait for a request
 	Reused       uint64         // requests that got one of those
 	Repeated     uint64         // requests that were sent again, because the server had closed it
+	Unnamed      uint64         // requests of a trusted peer without the header of client_from
+	OverRate     uint64         // requests over request_rate, refused or not
 }
 
 // GeoIPStats are the statistics of the GeoIP database on this node.

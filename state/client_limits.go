@@ -14,9 +14,11 @@ type ClientLimits struct {
 	Rate    Rate          // new connections; zero: no limit
 	Prefix  PrefixLengths // addresses in one such prefix count as one client
 	Exempt  List          // clients without limits; number NoList: none
+
+	Requests RequestRate // from level 7 on
 }
 
-// Any reports whether there is a limit.
+// Any reports whether there is a limit on connections.
 func (l *ClientLimits) Any() bool { return l.ConnMax > 0 || l.Rate.N > 0 }
 
 // Rate is N events per Seconds.
@@ -45,6 +47,30 @@ func (r Rate) String() string {
 		return ""
 	}
 	return fmt.Sprintf("%d/%d", r.N, r.Seconds)
+}
+
+// RequestRate limits a client's HTTP requests. The zero value is no limit.
+type RequestRate struct {
+	Rate
+	OnlyCounts bool // requests over the rate are served
+}
+
+// ParseRequestRate parses "N/SECONDS", "N/SECONDS count", or nothing.
+func ParseRequestRate(text string) (RequestRate, error) {
+	number, mode, hasMode := strings.Cut(text, " ")
+	if hasMode && (mode != "count" || number == "") {
+		return RequestRate{}, fmt.Errorf("%q is neither N/SECONDS nor N/SECONDS count", text)
+	}
+	rate, err := ParseRate(number)
+	return RequestRate{rate, hasMode}, err
+}
+
+// String returns what ParseRequestRate reads.
+func (r RequestRate) String() string {
+	if r.OnlyCounts {
+		return r.Rate.String() + " count"
+	}
+	return r.Rate.String()
 }
 
 // PrefixLengths are the leading bits of an address that identify a client.

@@ -25,6 +25,14 @@ func TestClientLimitsAndQueue(t *testing.T) {
 		{OptClientPrefix, Text("24"), ""},
 		{OptClientPrefix, Text("64 32"), ""},
 		{OptClientPrefix, Text("0 64"), ""},
+		{OptRequestRate, Text("10/60"), "10/60"},
+		{OptRequestRate, Text("10/60 count"), "10/60 count"},
+		{OptRequestRate, Text("10/60 log"), ""},
+		{OptRequestRate, Text(" count"), ""},
+		{OptClientFrom, Text("X-Real-IP cdn"), "X-Real-IP cdn"},
+		{OptClientFrom, Text("X-Real-IP 9"), "X-Real-IP 9"},
+		{OptClientFrom, Text("X-Real-IP 10"), ""},
+		{OptClientFrom, Text("X-Real-IP "), ""},
 		{OptClientExempt, Int(3), "3"},
 		{OptClientExempt, Int(ACLs), ""},
 		{OptClientExemptList, Text("office"), "office"},
@@ -33,9 +41,12 @@ func TestClientLimitsAndQueue(t *testing.T) {
 		{OptQueueTimeout, Int(500), "500"},
 		{OptQueueTimeout, Int(0), ""},
 	} {
-		o := Set{"", c.option, c.value}
-		if got := RequiredLevel([]Op{o}); got != 3 {
-			t.Errorf("%v needs level %d, want 3", c.option, got)
+		o, level := Set{"", c.option, c.value}, Level(3)
+		if c.option == OptRequestRate || c.option == OptClientFrom {
+			level = 7
+		}
+		if got := RequiredLevel([]Op{o}); got != level {
+			t.Errorf("%v needs level %d, want %d", c.option, got, level)
 		}
 		before := m.View().Services[0].Get(c.option)
 		err := m.Apply(Command{Ops: []Op{o}}).Err

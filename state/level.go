@@ -32,7 +32,7 @@ import (
 // `respond` and $client_cert.
 // Expired clients keep their slots for View.MaxVisitLag.
 //
-// Level 7 adds on_down_after, retries and single_primary.
+// Level 7 adds on_down_after, retries, single_primary, client_from and request_rate.
 // It also adds wildcards, the challenge dns-01 and external account binding to ACME.
 type Level uint32
 

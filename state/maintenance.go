@@ -20,10 +20,9 @@ func ParseMaintenance(text string) (Maintenance, error) {
 		return Maintenance{true, Numbered(NoList)}, nil
 	case !ok:
 		return Maintenance{}, errors.New("expected on, or except LIST")
-	case len(list) == 1 && list[0]-'0' < ACLs:
-		return Maintenance{true, Numbered(int(list[0] - '0'))}, nil
 	default:
-		return Maintenance{true, List{Name: list}}, CheckListName(list)
+		except, err := parseList(list)
+		return Maintenance{true, except}, err
 	}
 }
 

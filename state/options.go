@@ -137,6 +137,9 @@ const (
 	OptACMEDNSDomains Option = 111
 	OptACMEDNSDelay   Option = 112 // seconds
 	OptACMEEABFile    Option = 113
+
+	OptClientFrom  Option = 114
+	OptRequestRate Option = 115
 )
 
 // Bounds of the times of health checks, in milliseconds.
@@ -322,6 +325,9 @@ var options = [...]option{
 	OptACMEDNSDomains: row(7, anyEngine, globalOption(textOption("acme_dns_domains", func(t optionTarget) *string { return &t.ACME.DNSDomains }))),
 	OptACMEDNSDelay:   row(7, anyEngine, globalOption(rangeOption("acme_dns_delay", func(t optionTarget) *int { return &t.ACME.DNSDelay }, 0, MaxACMEDNSDelay))),
 	OptACMEEABFile:    row(7, anyEngine, globalOption(textOption("acme_eab_file", func(t optionTarget) *string { return &t.ACME.EABFile }))),
+
+	OptClientFrom:  row(7, streams, parsedOption("client_from", ParseClientFrom, func(t optionTarget) *ClientFrom { return &t.HTTP.ClientFrom })),
+	OptRequestRate: row(7, streams, parsedOption("request_rate", ParseRequestRate, func(t optionTarget) *RequestRate { return &t.ClientLimits.Requests })),
 }
 
 // Options returns all options, in the order of their numbers.

@@ -45,7 +45,7 @@ func anyValue(o Option) *rapid.Generator[Value] {
 		case kindBool:
 			return Bool(rapid.Bool().Draw(t, "bool"))
 		case kindText:
-			return Text(rapid.SampledFrom([]string{"", "10.0.0.9", "2001:db8::9", "::ffff:10.0.0.9", "5/10", "24 56", "on", "except 1", "200 a  b", "/a\n/b", "nonsense"}).Draw(t, "text"))
+			return Text(rapid.SampledFrom([]string{"", "10.0.0.9", "2001:db8::9", "::ffff:10.0.0.9", "5/10", "5/10 count", "X-Real-IP cdn", "24 56", "on", "except 1", "200 a  b", "/a\n/b", "nonsense"}).Draw(t, "text"))
 		case kindListen:
 			return Bind(Listen{anyText.Draw(t, "text"), netip.AddrPortFrom(anyAddr.Draw(t, "addr"), anyPort.Draw(t, "port"))})
 		}

@@ -212,6 +212,8 @@ type HTTP struct {
 	Maintenance      Maintenance
 
 	RespondBody string // with the escapes of a file, from level 6 on; empty: the status in words
+
+	ClientFrom ClientFrom // from level 7 on
 }
 
 // Forwarded says what happens to the X-Forwarded-For and X-Forwarded-Proto that a client sends.

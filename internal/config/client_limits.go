@@ -2,14 +2,18 @@ package config
 
 import "pen/state"
 
-// clientLimitKeywords limit the connections and the connection rate of each client.
+// clientLimitKeywords limit the connections and the requests of each client, and say who that is.
 var clientLimitKeywords = []Keyword{
 	withNone(0, notOriginal(number(state.OptClientConnMax, count(1, maxConns), "maximum number of connections or UDP flows per client"))),
 	parsedKeyword(state.OptClientRate, true, "maximum rate of new connections per client",
 		func(text string) error { _, err := state.ParseRate(text); return err }, Arg{Name: "N/SECONDS"}),
+	parsedKeyword(state.OptRequestRate, true, "maximum rate of HTTP requests per client; with count, no request is refused",
+		func(text string) error { _, err := state.ParseRequestRate(text); return err },
+		Arg{Name: "N/SECONDS"}, Arg{Name: "count", Type: TypeEnum, Among: []string{"count"}, Optional: true}),
+	clientFromKeyword,
 	parsedKeyword(state.OptClientPrefix, false, "prefix lengths that identify a client for its limits",
 		func(text string) error { _, err := state.ParsePrefixLengths(text); return err }, Arg{Name: "IPV4"}, Arg{Name: "IPV6"}),
-	withNoList(state.OptClientExempt, state.OptClientExemptList, notOriginal(listKeyword(state.OptClientExempt, state.OptClientExemptList, "access list of clients that are exempt from client_conn_max and client_rate"))),
+	withNoList(state.OptClientExempt, state.OptClientExemptList, notOriginal(listKeyword(state.OptClientExempt, state.OptClientExemptList, "access list of clients that are exempt from the limits per client"))),
 }
 
 // clientLimits warns about limits without effect, and about exemption lists that exempt every
@@ -17,14 +21,18 @@ var clientLimitKeywords = []Keyword{
 func (c *checks) clientLimits(s *state.Service) {
 	l, d := &s.ClientLimits, state.Defaults()
 	exempt := position{s.Name, "client_exempt_acl", 0}
+	limited := l.Any() || l.Requests.N > 0
+	if l.Requests.N > 0 && !c.getsRequests(s) {
+		c.errorf(position{s.Name, "request_rate", 0}, "request_rate needs http; without it, use client_rate")
+	}
 	if !l.Exempt.None() {
 		c.listExists(exempt, "client_exempt_acl", l.Exempt, "be without limits")
-		if list := c.View.List(l.Exempt); list != nil && len(list.Entries) == 0 && l.Any() {
+		if list := c.View.List(l.Exempt); list != nil && len(list.Entries) == 0 && limited {
 			c.warnf(exempt, "access list %v is empty, so it permits everybody, and nobody has limits", l.Exempt)
 		}
 	}
 	switch {
-	case !l.Any():
+	case !limited:
 		for _, o := range []state.Option{state.OptClientPrefix, state.OptClientExempt, state.OptClientExemptList} {
 			if s.Get(o) != d.Get(o) {
 				c.warnf(position{s.Name, o.String(), 0}, "%v has no effect without client_conn_max and client_rate", o)

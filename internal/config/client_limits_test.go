@@ -40,6 +40,11 @@ func TestClientLimitMistakes(t *testing.T) {
 		"client_prefix 64":         "client_prefix",
 		"client_prefix 64 24":      "expected the length for IPv4, 1 to 32, and that for IPv6, 1 to 128",
 		"client_exempt_acl 10":     "client_exempt_acl",
+		"request_rate 10":          `"10" is not N/SECONDS`,
+		"request_rate 10/60 log":   "count",
+		"client_from X-Real-IP":    "client_from",
+		"client_from X-Real-IP: 1": "not a valid header name",
+		"client_from Forwarded 1":  "Forwarded is not supported",
 		"queue 0":                  `"0" for queue`,
 		"queue 1000000":            `"1000000" for queue, expected a number from 1 to 100000`,
 		"queue_timeout 0":          `"0" for queue_timeout, expected seconds`,
@@ -61,6 +66,14 @@ func TestClientLimitWarnings(t *testing.T) {
 		"client_rate 5/1\nclient_exempt_acl nowhere":                  "there is no access list of that name, and nobody would be without limits",
 		"conn_max 100\nclient_conn_max 100":                           "one client can take all 100 connections",
 		"client_rate 5/1\nacl 1 permit 10.0.0.1\nclient_exempt_acl 1": "",
+		"request_rate 5/1":                                            "request_rate needs http",
+		"http\nrequest_rate 5/1 count\nclient_prefix 24 56":           "",
+		"acl 1 permit 10.0.0.1\nclient_from A 1":                      "client_from needs http",
+		"http\nacl 1 permit 10.0.0.1\nclient_from A 1":                "",
+		"http\nacl 1 deny 10.0.0.1\nclient_from A 1":                  "needs an access list with a permit entry",
+		"http\nclient_from A nowhere":                                 "acl nowhere permit ADDRESS",
+		"http\nacl 1 permit 0.0.0.0/0\nclient_from A 1":               "a client can claim any address",
+		"service routed\nclient_from A 1":                             "client_from has no effect without listen",
 		"queue_timeout 5":                                             "queue_timeout has no effect without queue",
 		"queue 5":                                                     "no server has a max, so none is ever full",
 		"queue 5\nprotocol udp":                                       "queue has no effect with protocol udp",
@@ -73,6 +86,7 @@ func TestClientLimitWarnings(t *testing.T) {
 		for _, s := range plan.View.Services {
 			c.engine(s)
 			c.clientLimits(s)
+			c.clientFrom(s)
 			c.queue(s)
 		}
 		for _, f := range c.findings {

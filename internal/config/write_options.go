@@ -20,7 +20,7 @@ var extensionOptions = []state.Option{
 	state.OptCookie, state.OptCookieAttributes, state.OptRespond, state.OptMaintenance, state.OptResponseTimeout,
 	state.OptHealth, state.OptHealthInterval, state.OptHealthFastInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort,
 	state.OptHealthHost, state.OptHealthUser, state.OptHealthDatabase, state.OptHealthPasswordFile, state.OptHealthAllDown,
-	state.OptClientConnMax, state.OptClientRate, state.OptClientPrefix, state.OptClientExempt,
+	state.OptClientConnMax, state.OptClientRate, state.OptClientPrefix, state.OptClientExempt, state.OptRequestRate, state.OptClientFrom,
 	state.OptQueue, state.OptQueueTimeout, state.OptOnDown, state.OptServeStandby,
 	state.OptOnDownAfter, state.OptRetries, state.OptSinglePrimary,
 }

@@ -136,6 +136,8 @@ var keywordRows = []keywordRow{
 	{add: "header request set A $client_cert", change: "header request set B :$client_cert:", with: "http"},
 	{add: "route a* a", change: "route *b*/b b strip", with: "http / " + withOthers},
 	{add: "maintenance", change: "maintenance except 1", with: "http / " + withLists},
+	{add: "client_from X-Forwarded-For 1", change: "client_from X-Real-IP 1", with: "http / " + withLists, except: newLevel},
+	{add: "request_rate 700/10 count", change: "request_rate 800/10", with: "http", except: newLevel},
 	{add: "cookie a", change: "cookie b", with: "http"},
 	{add: "cookie_attributes SameSite=None Path=/a", change: "cookie_attributes Max-Age=60", with: "http / cookie a"},
 	{add: "header request set A b c", change: "header response add A d", with: "http"},

@@ -178,6 +178,7 @@ func (cl *client) appendRequest(out []byte, c *call) []byte {
 		version = "1.0"
 	}
 	out = fmt.Appendf(out, "%s %s HTTP/%s\r\nHost: soak\r\nCookie: %s\r\n", c.method, c.path(), version, cl.cookieField(c))
+	out = fmt.Appendf(out, "X-Forwarded-For: %s\r\n", c.visitor())
 	if c.asksToClose {
 		out = append(out, "Connection: close\r\n"...)
 	}
@@ -258,6 +259,7 @@ func (cl *client) sendStream(ctx context.Context, c *call) {
 		body = io.MultiReader(body) // of unknown length
 	}
 	r, _ := http.NewRequestWithContext(ctx, c.method, "http://soak"+c.path(), body)
+	r.Header.Set("X-Forwarded-For", c.visitor())
 	r.Header.Set("Cookie", cl.cookieField(c))
 	if cl.protocol == grpc {
 		r.Header.Set("Content-Type", "application/grpc")

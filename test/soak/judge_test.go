@@ -37,6 +37,7 @@ const (
 	wrongHung      outcome = "WRONG: hung"
 	wrongNotSent   outcome = "WRONG: not sent, after another call had hung"
 	wrongService   outcome = "WRONG: served by another service"
+	wrongClient    outcome = "WRONG: the server was told of another client"
 	wrongStale     outcome = "WRONG: a new client got a connection with old settings"
 	wrongKeepAlive outcome = "WRONG: the last response does not announce the close"
 )
@@ -94,6 +95,8 @@ func (w *world) judgeResponse(c *call) outcome {
 		return wrongBody
 	case l.server/serversPerService != c.service:
 		return wrongService
+	case (c.answeredBy().client == c.visitor()) != w.cdn, l.proxy && !strings.Contains(l.header, " "+c.answeredBy().client+" "):
+		return wrongClient
 	case !w.isCurrent(l, w.dialings[c.reloads:c.reloadsThen+1]):
 		return wrongStale
 	case c.asksToClose && !c.response.Close:
@@ -122,7 +125,7 @@ func (w *world) judgeFailure(c *call) outcome {
 	repeats := (c.method == "GET" || c.method == "HEAD") && c.protocol != grpc && (c.protocol == streams || w.alwaysShares())
 	exposed := c.protocol == grpc || !c.first && !repeats
 	// Without the newer keywords, pen refuses as the original does: by a close.
-	closedTersely := !ran && c.response == nil && !w.reuse && !w.routes && !c.protocol.multiplexes()
+	closedTersely := !ran && c.response == nil && !w.reuse && !w.cdn && !w.routes && !c.protocol.multiplexes()
 	switch {
 	case c.abandoned:
 		return behindLast

@@ -70,6 +70,7 @@ type plan struct {
 	tls, reuse, cookie, routes bool
 	roundRobin, oneLoop, queue bool
 	weighted, backup           bool
+	cdn                        bool // client_from and request_rate
 	max, hard                  int
 	responseTimeout            time.Duration
 	dialings                   []dialing // at the start, and after each reload
@@ -114,6 +115,7 @@ func newPlan(seed uint64) *plan {
 		roundRobin: oneIn(2), oneLoop: oneIn(3), max: pick(r, 0, 0, 1, 2, 4),
 	}
 	p.weighted, p.backup = seed%8 == 3, seed%7 == 6 // not in the fixed seeds that 1.2.0 can play
+	p.cdn = seed%4 == 3
 	if p.max > 0 {
 		p.queue, p.hard = !oneIn(5), pick(r, 0, 0, p.max+2)
 	}
@@ -211,7 +213,7 @@ func (p *plan) services() int {
 
 // alwaysShares reports whether no server connection belongs to an HTTP/1.1 client.
 func (p *plan) alwaysShares() bool {
-	return p.reuse && !slices.ContainsFunc(p.dialings, func(d dialing) bool { return d.proxy })
+	return (p.reuse || p.cdn) && !slices.ContainsFunc(p.dialings, func(d dialing) bool { return d.proxy })
 }
 
 func serverAddr(b rig.Block, server int) string { return b.Addr(101+server, 9000) }
@@ -227,6 +229,7 @@ func (p *plan) config(b rig.Block, d dialing) string {
 	}
 	entry := func() {
 		line(true, "listen %s\nhttp", b.Listen())
+		line(p.cdn, "acl cdn permit 127.0.0.0/8\nclient_from X-Forwarded-For cdn\nrequest_rate %d/86400", rounds*callsPerRound*len(p.clients))
 		line(p.tls, "ssl_certificate site.pem")
 	}
 	if p.routes {
@@ -285,6 +288,9 @@ func (c *call) responseBody() []byte {
 	}
 	return noise[c.id*7919%maxBody:][:c.down]
 }
+
+// visitor is the address that the call claims in X-Forwarded-For.
+func (c *call) visitor() string { return fmt.Sprint("192.0.2.", c.id%7) }
 
 func (c *call) path() string { return fmt.Sprintf("/%d/%d", c.service, c.id) }
 

@@ -31,6 +31,7 @@ type evidence struct {
 // run is one execution of a call.
 type run struct {
 	link      *link
+	client    string    // by X-Forwarded-For
 	answering time.Time // when the response was begun
 }
 
@@ -41,6 +42,7 @@ type link struct {
 	source   string
 	name     string // by SNI; empty without TLS
 	proxy    bool
+	header   string // the PROXY header
 
 	socket *net.TCPConn
 	conn   net.Conn // with TLS, if pen speaks that
@@ -104,7 +106,7 @@ func (s *server) serve(l *link) {
 	defer l.socket.Close()
 	in := bufio.NewReader(l.socket)
 	if l.conn, l.proxy = l.socket, begins(in, "PROXY"); l.proxy {
-		in.ReadString('\n')
+		l.header, _ = in.ReadString('\n')
 	}
 	if begins(in, "\x16") {
 		secure := tls.Server(buffered{l.socket, in}, s.serverTLS)
@@ -131,10 +133,10 @@ func (s *server) callAt(target string) *call {
 }
 
 // begin records a run of c, and returns its number.
-func (s *server) begin(c *call, l *link) int {
+func (s *server) begin(c *call, l *link, r *http.Request) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c.runs = append(c.runs, run{link: l}); len(c.runs) == 1 {
+	if c.runs = append(c.runs, run{link: l, client: r.Header.Get("X-Forwarded-For")}); len(c.runs) == 1 {
 		close(c.arrived)
 	}
 	return len(c.runs) - 1
@@ -204,7 +206,7 @@ func (s *server) serveRequest(l *link, in *bufio.Reader, before *call) *call {
 	if err != nil {
 		return nil
 	}
-	run := s.begin(c, l)
+	run := s.begin(c, l, r)
 	switch {
 	case !c.fault.in(unread, early) && !s.readBody(c, r):
 		return nil
@@ -316,7 +318,7 @@ func chunks(body []byte) (out []byte) {
 func (s *server) serveGRPC(l *link, in *bufio.Reader) {
 	handler := func(w http.ResponseWriter, r *http.Request) {
 		c := s.callAt(r.URL.Path)
-		run := s.begin(c, l)
+		run := s.begin(c, l, r)
 		switch {
 		case c.fault != early && !s.readBody(c, r):
 			panic(http.ErrAbortHandler)

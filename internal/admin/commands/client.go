@@ -123,6 +123,8 @@ func (h *Handler) writeRefusal(w *bufio.Writer, s *state.Service, client netip.A
 		fmt.Fprintf(w, " limit %d", limits.ConnMax)
 	case "client_rate":
 		fmt.Fprintf(w, " limit %d/%d", limits.Rate.N, limits.Rate.Seconds)
+	case "request_rate":
+		fmt.Fprintf(w, " limit %v", limits.Requests.Rate)
 	case "banned":
 		if b, ok := h.banOf(netip.PrefixFrom(client, client.BitLen())); ok {
 			fmt.Fprintf(w, " ban %s ban_left %s", b.Clients(), secondsLeft(b))

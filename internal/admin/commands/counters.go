@@ -86,7 +86,13 @@ func (h *Handler) serviceMetrics(v *state.Service, clients clientCounts, m metri
 			Metric: "refused", Label: metrics.Label{Name: "reason", Value: reason},
 		})
 	}
-	if v.ClientLimits.Any() {
+	if v.HTTP.ClientFrom.Header != "" {
+		m.Counter("requests_without_client", s.HTTP.Unnamed, "Requests from a trusted peer that lacked the header of client_from.")
+	}
+	if v.ClientLimits.Requests.N > 0 {
+		m.Counter("requests_over_rate", s.HTTP.OverRate, "Requests over request_rate, whether refused or only counted.")
+	}
+	if v.ClientLimits.Any() || v.ClientLimits.Requests.N > 0 {
 		m.Counter("clients_forgotten", s.ForgottenClients, "Clients that were not counted against their limits, or forgotten early, because the table was full.")
 	}
 	if v.Health.Check != "" {

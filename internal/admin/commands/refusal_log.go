@@ -23,7 +23,7 @@ const (
 )
 
 // hasOwnLine lists the reasons that the data plane logs itself, rate-limited.
-var hasOwnLine = map[string]bool{"client_conn_max": true, "client_rate": true, "flood": true, "ports": true}
+var hasOwnLine = map[string]bool{"client_conn_max": true, "client_rate": true, "request_rate": true, "flood": true, "ports": true}
 
 // refusalKind identifies a reason for refusal in one service.
 type refusalKind struct{ service, reason string }

@@ -50,6 +50,8 @@ var refusalTexts = map[string]string{
 	"queue_timeout":   "it has waited too long for a server",
 	"client_conn_max": "it is at its connection limit",
 	"client_rate":     "it connects too often",
+	"request_rate":    "it sends too many requests",
+	"client_from":     "it sent a malformed address in the header of client_from",
 	"descriptors":     "no descriptors or no memory are left",
 	"flood":           "too many new clients send datagrams",
 	"tls_handshake":   "the TLS handshake failed",

@@ -162,6 +162,8 @@ func (p *proxy) readRule(s *statement) *rule {
 		r.note(needless, noLog)
 	case action == "cache-use":
 		r.note(missing, "pen has no cache, so the servers get all requests")
+	case action == "set-src":
+		r.note(blocking, "put the upstream proxies into an access list, and name it in `client_from HEADER LIST`")
 	case action == "expect-proxy":
 		r.note(blocking, "put the upstream balancers into an access list, and name it in `proxy_in`")
 	default:

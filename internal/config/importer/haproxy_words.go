@@ -18,7 +18,7 @@ const (
 	noAnswer     = "`respond` and `redirect to` give a fixed response for the names and paths of a `route`: let a web server do the rest"
 	noFilter     = "its requests get through now, unless a `route` to a service with `respond 403`, or the servers, refuse them"
 	noAuth       = "pen has no HTTP authentication, so everybody gets through now: authenticate on the servers"
-	noRates      = "nobody is limited now: `client_conn_max N` and `client_rate N/SECONDS` limit the connections of each client"
+	noRates      = "nobody is limited now: `client_conn_max N` and `client_rate N/SECONDS` limit the connections of each client, and `request_rate N/SECONDS` its requests"
 	noCookie     = "pen identifies a client by its address, so clients behind one address share a server; with `http`, `cookie NAME` tells browsers apart"
 	noErrorPages = "with `http`, `error_page 503 FILE` is for clients that get no server: the file has only the body, without HTTP headers"
 	noMail       = "pen sends no mail: send alerts with `metrics` or `notify`"

@@ -42,6 +42,7 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"no path", "http-request deny unless { path_beg / }", []string{"UNRESOLVED haproxy.cfg:6: http-request deny"}},
 		{"no name", "http-request allow if { hdr_reg(host) .* }; http-request deny", []string{"UNRESOLVED haproxy.cfg:6: http-request allow"}},
 		{"every path is refused", "http-request deny if { path_beg / }", []string{"!UNRESOLVED"}},
+		{"the client from a header", "http-request set-src hdr_ip(X-Forwarded-For)", []string{"client_from"}},
 		{"rates", "tcp-request connection reject if { src_conn_rate gt 9 }", []string{"client_rate"}},
 		{"TLS 1.3 alone", "bind :443 ssl crt a.pem; global; ssl-default-bind-options no-tlsv12", []string{"ssl_option no_tlsv1.2"}},
 		{"TLS 1.2 for one port", "bind :443 ssl crt a.pem ssl-min-ver TLSv1.2; global; ssl-default-bind-options ssl-min-ver TLSv1.3", []string{"!ssl_option", "!warning"}},

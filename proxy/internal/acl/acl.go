@@ -63,6 +63,16 @@ func (l *Lists) Permits(which state.List, client netip.Addr) bool {
 	return l.numbered[n].permits(client, l.geoip)
 }
 
+// HasPermitEntry reports whether an entry permits an address. The list's default does not count.
+func (l *Lists) HasPermitEntry(which state.List, addr netip.Addr) bool {
+	at := l.list(which)
+	if at == nil || !addr.IsValid() {
+		return false
+	}
+	order, permit := at.decide(addr, l.geoip)
+	return permit && order >= 0
+}
+
 // Admit is Permits for a real client: it also counts a hit for the deciding entry.
 func (l *Lists) Admit(which state.List, client netip.Addr) bool {
 	at := l.list(which)

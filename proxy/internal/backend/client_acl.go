@@ -51,5 +51,16 @@ func (s *Service) Permits(list state.List, client netip.Addr) bool {
 	return s.config.Load().acls.Permits(list, inet.Canonical(client))
 }
 
+// HasPermitEntry is Permits without the list's default.
+func (s *Service) HasPermitEntry(list state.List, addr netip.Addr) bool {
+	return s.config.Load().acls.HasPermitEntry(list, inet.Canonical(addr))
+}
+
+// CountDenied counts the refusal of a client that is DeniedByACL, and a hit for the deciding entry.
+func (s *Service) CountDenied(client netip.Addr) {
+	s.config.Load().admitByClientACL(inet.Canonical(client))
+	s.countRefusal(RefusedACL, client)
+}
+
 // Banned reports whether a ban keeps the client from all services.
 func (s *Service) Banned(client netip.Addr) bool { return s.config.Load().acls.Bans.Has(client) }

@@ -1,5 +1,5 @@
 // Package clientlimit limits, per client of a service, the open connections and the rate of new
-// ones.
+// ones, or the rate of requests.
 //
 // It never refuses a client that stays within the limits. Its memory is fixed, so a flood from many
 // addresses may evict a client, which can then exceed them.
@@ -17,7 +17,7 @@ import (
 // Limits are those of one client. Zero: no limit.
 type Limits struct {
 	Conns int           // concurrent connections
-	Burst int           // new connections in a burst
+	Burst int           // new connections, or requests, in a burst
 	Span  time.Duration // time in which Burst is refilled, at an even rate
 }
 
@@ -104,16 +104,30 @@ func (t *Table) Admit(addr netip.Addr, l Limits, now time.Duration) Verdict {
 	if l.Conns > 0 && int(e.conns) >= l.Conns {
 		return TooMany
 	}
-	if l.Burst > 0 {
-		each := l.Span / time.Duration(l.Burst)
-		next := max(e.next, now) + each
-		if next-now > l.Span {
-			return TooFast
-		}
-		e.next = next
+	if l.Burst > 0 && e.take(l, now) > 0 {
+		return TooFast
 	}
 	e.conns++
 	return Admitted
+}
+
+// Take counts a request from addr towards the rate in l, and returns 0. If the request exceeds the
+// rate, Take counts nothing and returns how long the client has to wait.
+func (t *Table) Take(addr netip.Addr, l Limits, now time.Duration) (wait time.Duration) {
+	s, set, key := t.lock(addr)
+	defer s.mu.Unlock()
+	if e := t.find(set, &key, now); e != nil {
+		return e.take(l, now)
+	}
+	return 0
+}
+
+func (e *entry) take(l Limits, now time.Duration) (wait time.Duration) {
+	next := max(e.next, now) + l.Span/time.Duration(l.Burst)
+	if wait = max(next-now-l.Span, 0); wait == 0 {
+		e.next = next
+	}
+	return wait
 }
 
 // Preview returns the client's connections and what Admit would decide. It counts nothing.

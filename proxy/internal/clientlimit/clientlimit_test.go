@@ -144,3 +144,26 @@ func BenchmarkAdmit(b *testing.B) {
 		}
 	})
 }
+
+func TestTakeSaysHowLongToWait(t *testing.T) {
+	table, client := New(32, 64, 1), netip.MustParseAddr("192.0.2.1")
+	for _, step := range []struct{ at, wait time.Duration }{{1, 0}, {1, 0}, {1, 30}, {30, 1}, {31, 0}, {31, 30}, {500, 0}, {500, 0}, {500, 30}} {
+		if got := table.Take(client, Limits{Burst: 2, Span: time.Minute}, step.at*time.Second); got != step.wait*time.Second {
+			t.Errorf("at %d s: got %v, want %d s", step.at, got, step.wait)
+		}
+	}
+}
+
+func TestFullTableRefusesOnlyRequestsOverTheRate(t *testing.T) {
+	table, rate, busy := New(32, 64, 1), Limits{Burst: 2, Span: time.Minute}, netip.MustParseAddr("192.0.2.1")
+	table.Take(busy, rate, 1)
+	table.Take(busy, rate, 1)
+	for i, client := 0, netip.MustParseAddr("10.0.0.0"); i < 4*shards*minSets*ways; i, client = i+1, client.Next() {
+		if wait := table.Take(client, rate, 1); wait != 0 {
+			t.Fatalf("the first request of %v has to wait for %v", client, wait)
+		}
+	}
+	if wait := table.Take(busy, rate, 1); wait == 0 || table.Forgotten() == 0 {
+		t.Errorf("the busy client waits for %v, and %d were forgotten; want both above 0", wait, table.Forgotten())
+	}
+}

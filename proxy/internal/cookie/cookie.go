@@ -45,6 +45,9 @@ func New(sv *state.Service) *Table {
 			value = digest(sv.Name, name)
 			t.servers[value] = i
 		}
+		if sv.Follow != "" { // otherwise two services with one cookie would overwrite it in turn
+			t.servers[digest(sv.Follow, cmp.Or(sv.Servers[i].Name, strconv.Itoa(i)))] = i
+		}
 		t.fields[i] = t.prefix + value + attributes(a) + secure
 	}
 	return t

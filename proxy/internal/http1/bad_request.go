@@ -89,6 +89,8 @@ func (r *Request) addField(field fieldLine, seen *seenFields) Fault {
 		r.closes = r.closes || listsClose(field.value)
 	case authorizationField:
 		r.login = r.login || isConnectionLogin(field.value)
+	case expectField:
+		r.expects = true
 	case upgradeField:
 		r.Upgrade = r.Upgrade || !offersHTTP(field.value)
 	}
@@ -135,7 +137,7 @@ func checkTrailer(fields []byte) Fault {
 		switch {
 		case fault != FaultNone:
 			return fault
-		case field.kind != otherField:
+		case field.kind != otherField && field.kind != expectField:
 			return FaultTrailer
 		}
 		fields = rest

@@ -3,12 +3,16 @@ package http1
 import (
 	"bytes"
 	"crypto/x509"
+	"net/netip"
 	"time"
 	"unique"
 )
 
 // Router is asked about each request as soon as its head is complete.
 type Router interface {
+	// Identify is asked first, with the header lines as the peer has sent them. It returns the client
+	// that these name, or the invalid address if the peer is the client.
+	Identify(peer netip.Addr, fields []byte) netip.Addr
 	// Route returns what is changed in the request and its response, if anything. It is asked again
 	// if the request has had to wait for another server.
 	Route(head []byte) (_ Edits, edited bool)
@@ -36,7 +40,7 @@ func (e *Edits) chain(response bool) ruleChain {
 }
 
 func (h *Rewriter) variables(e *Edits) variables {
-	v := variables{client: h.Client, secure: h.Secure, port: e.Port, subject: e.Subject, certificate: e.Certificate}
+	v := variables{client: h.client(), secure: h.Secure, port: e.Port, subject: e.Subject, certificate: e.Certificate}
 	if e.host != (unique.Handle[string]{}) {
 		v.host = e.host.Value()
 	}

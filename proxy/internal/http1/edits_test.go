@@ -26,6 +26,8 @@ func rulesOf(lines ...string) *Rules {
 // sameEdits is a Router that edits all requests alike.
 type sameEdits Edits
 
+func (sameEdits) Identify(netip.Addr, []byte) netip.Addr { return netip.Addr{} }
+
 func (r sameEdits) Route([]byte) (Edits, bool) { return Edits(r), true }
 
 func editing(e Edits, size int) *driver {

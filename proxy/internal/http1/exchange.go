@@ -1,6 +1,9 @@
 package http1
 
-import "bytes"
+import (
+	"bytes"
+	"net/netip"
+)
 
 // Exchange is the state of one client's HTTP/1 conversation with its servers, one server at a time.
 // It owns both parsers, matches responses to requests, and decides what may be forwarded when. The
@@ -55,7 +58,7 @@ func (x *Exchange) Init(r Rewriter) {
 // Restart forgets the server, between two requests. The client's next request is a first one again.
 func (x *Exchange) Restart() {
 	*x = Exchange{requests: RequestParser{Rewriter: x.requests.Rewriter}, responses: ResponseParser{observer: x.responses.observer}}
-	x.requests.edits = Edits{}
+	x.requests.edits, x.requests.named = Edits{}, netip.Addr{}
 	x.queue.pending, x.responses.Pending = x.queue.array[:0], &x.queue
 }
 
@@ -158,6 +161,9 @@ func (x *Exchange) ResponseBodyPassed(n int64) { x.responses.BodyPassed(n) }
 
 // Request returns the latest request.
 func (x *Exchange) Request() Request { return x.requests.Request }
+
+// Client returns the client of the latest request. After Restart it is that of the connection.
+func (x *Exchange) Client() netip.Addr { return x.requests.client() }
 
 // Begun reports whether there is a request for a server.
 func (x *Exchange) Begun() bool { return x.begun }

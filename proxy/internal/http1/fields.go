@@ -31,6 +31,7 @@ const (
 	settingsField // of HTTP/2, beside an offer of it
 	authorizationField
 	challengeField
+	expectField
 	forField
 	protoField
 	forVariant // variants: other spellings that CGI maps to the same name, see sameCGIName
@@ -57,6 +58,7 @@ var kinds = [...]named{
 	{"Proxy-Authenticate", challengeField},
 	{forwardedFor, forField},
 	{forwardedProto, protoField},
+	{"Expect", expectField},
 }
 
 var variants = [...]named{

@@ -56,6 +56,7 @@ type Request struct {
 	http10     bool
 	idempotent bool // its method
 	closes     bool // Connection lists "close"
+	expects    bool // it has Expect, so its body may never follow
 	login      bool // see isConnectionLogin
 }
 
@@ -100,6 +101,9 @@ func (h *Rewriter) rewrite(out, head []byte) ([]byte, Request, Fault) {
 	}
 	if fault := r.validate(target, &seen); fault != FaultNone {
 		return out, r, fault
+	}
+	if h.Router != nil {
+		h.named = h.Router.Identify(h.Client, rest)
 	}
 	return append(h.appendForwarded(out, rest, &seen), crlf...), r, FaultNone
 }

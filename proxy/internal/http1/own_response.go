@@ -11,6 +11,7 @@ type Response struct {
 	Status      int
 	ContentType string
 	Location    string // empty: none
+	RetryAfter  int    // seconds; 0: none
 	Body        string
 }
 
@@ -27,18 +28,38 @@ func StatusResponse(status int) *Response {
 	return TextResponse(status, cmp.Or(http.StatusText(status), strconv.Itoa(status)))
 }
 
-// Wire serialises r as the response to a request, with "Connection: close". The body is not copied.
-func (r *Response) Wire(to Request) (head, body string) {
+// Wire serialises r as the response to a request, with "Connection: close" unless the connection is
+// kept. The body is not copied.
+func (r *Response) Wire(to Request, kept bool) (head, body string) {
 	head = "HTTP/1.1 " + strconv.Itoa(r.Status) + " " + http.StatusText(r.Status) + "\r\n"
 	if r.Location != "" {
 		head += "Location: " + r.Location + "\r\n"
 	}
+	if r.RetryAfter > 0 {
+		head += "Retry-After: " + strconv.Itoa(r.RetryAfter) + "\r\n"
+	}
 	if r.Status != http.StatusNoContent && r.Status != http.StatusNotModified { // RFC 9110, 8.6
 		head += "Content-Type: " + cmp.Or(r.ContentType, "text/plain") + "\r\nContent-Length: " + strconv.Itoa(len(r.Body)) + "\r\n"
 	}
-	head += "Connection: close\r\n\r\n"
+	if !kept {
+		head += "Connection: close\r\n"
+	}
+	head += "\r\n"
 	if to.method == headMethod {
 		return head, ""
 	}
 	return head, r.Body
+}
+
+// maxSkippedBody is the most of an unwanted body that is worth reading to save a connection.
+const maxSkippedBody = 1 << 20
+
+// CanSkip reports whether the connection can go on if the first request gets no server. The next one
+// then begins after RequestBodyLeft more bytes.
+func (x *Exchange) CanSkip() bool {
+	r := &x.requests.Request
+	if r.closes || r.http10 || r.method == connectMethod || x.fault != FaultNone {
+		return false
+	}
+	return !x.incomplete || !r.chunked && !r.expects && x.RequestBodyLeft() <= maxSkippedBody
 }

@@ -49,7 +49,7 @@ func FuzzRedirect(f *testing.F) {
 		if redirect == nil {
 			return
 		}
-		wire, _ := redirect.Wire(p.Request)
+		wire, _ := redirect.Wire(p.Request, false)
 		r, err := http.ReadResponse(bufio.NewReader(strings.NewReader(wire)), nil)
 		if err != nil || len(r.Header) != 3 {
 			t.Fatalf("%q: %v", wire, err)

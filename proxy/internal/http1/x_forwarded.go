@@ -10,11 +10,20 @@ import (
 // Rewriter holds what is needed to set X-Forwarded-For and X-Forwarded-Proto, and to edit heads.
 type Rewriter struct {
 	Mode   state.Forwarded
-	Client netip.Addr // invalid: it has no address
+	Client netip.Addr // of the connection; invalid: it has no address
 	Secure bool       // it uses TLS
 	Router Router     // nil: nothing is edited
 
-	edits Edits // of the latest request
+	edits Edits      // of the latest request
+	named netip.Addr // its client, see Router.Identify
+}
+
+// client returns the client of the latest request.
+func (h *Rewriter) client() netip.Addr {
+	if h.named.IsValid() {
+		return h.named
+	}
+	return h.Client
 }
 
 // keepsField reports whether a field goes on to the server as it is.
@@ -68,10 +77,11 @@ func (h *Rewriter) appendForwarded(out, fields []byte, seen *seenFields) []byte 
 		}
 	}
 	if h.Client.IsValid() {
-		if len(out) > begin {
-			out = append(out, ", "...)
+		last := h.client()
+		if len(out) > begin { // each hop of a chain adds its own peer
+			out, last = append(out, ", "...), h.Client
 		}
-		out = h.Client.Unmap().WithZone("").AppendTo(out)
+		out = last.Unmap().WithZone("").AppendTo(out)
 	}
 	return append(out, crlf...)
 }

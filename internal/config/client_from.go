@@ -1,0 +1,30 @@
+package config
+
+import (
+	"slices"
+
+	"pen/state"
+)
+
+var clientFromKeyword = parsedKeyword(state.OptClientFrom, true, "take the client's address from this header if the peer is in the access list",
+	func(text string) error { _, err := state.ParseClientFrom(text); return err }, Arg{Name: "HEADER"}, listArg)
+
+// clientFrom reports a client_from that would trust no peer, or every peer.
+func (c *checks) clientFrom(s *state.Service) {
+	from, at := s.HTTP.ClientFrom, position{s.Name, "client_from", 0}
+	permits := func(e state.ACLEntry) bool { return e.Permit }
+	permitsAll := func(e state.ACLEntry) bool { return e.Permit && e.Mask.IsUnspecified() }
+	switch entries := entriesOf(c.View, from.Proxies); {
+	case from.Header == "" || c.broken:
+	case s.Listen.Text == "":
+		c.noEffect(s, "listen: the service that listens finds the client for all its routes", state.OptClientFrom)
+	case !c.getsRequests(s):
+		c.errorf(at, "client_from needs http; without it, use proxy_in")
+	case !slices.ContainsFunc(entries, permits):
+		c.errorf(at, "client_from needs an access list with a permit entry: acl %v permit ADDRESS", from.Proxies)
+	case slices.ContainsFunc(entries, permitsAll):
+		c.warnf(at, "access list %v permits every address, so a client can claim any address in %s", from.Proxies, from.Header)
+	case s.Listen.Path() != "" && s.ProxyIn.None():
+		c.warnf(at, "client_from has no effect on a Unix socket, whose peers match no entry of an access list")
+	}
+}

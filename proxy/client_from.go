@@ -1,0 +1,71 @@
+package proxy
+
+import (
+	"net/http"
+	"net/netip"
+
+	"pen/proxy/internal/http1"
+)
+
+// With client_from, the connection of a trusted peer carries the requests of many clients. Each request
+// gets a server of its own, as with http_reuse, and the connection takes that client's address until
+// the request ends. So selection, lists and logs need not know of the header. Only what limits or
+// closes whole connections asks for the peer, see loop.peerOf.
+
+// naming is what client_from has found in a request.
+type naming uint8
+
+const (
+	peerUntrusted  naming = iota // or client_from is off
+	clientNamed                  // by the header
+	clientUnnamed                // the header is missing, so the peer is the client
+	clientMisnamed               // the entry that decides is malformed
+)
+
+var misnamed = http1.TextResponse(http.StatusBadRequest, "the header with the client's address is malformed")
+
+// trusts reports whether a peer may name the clients of its requests.
+func (f *frontend) trusts(peer netip.Addr) bool {
+	h := httpSettings(f.settings.Load())
+	return h != nil && h.ClientFrom.Header != "" && f.backend.HasPermitEntry(h.ClientFrom.Proxies, peer)
+}
+
+// namedClient returns the client that a request names. The address is valid only with clientNamed.
+func (f *frontend) namedClient(peer netip.Addr, fields []byte) (netip.Addr, naming) {
+	if !f.trusts(peer) {
+		return netip.Addr{}, peerUntrusted
+	}
+	switch client, found := http1.NamedClient(fields, f.settings.Load().HTTP.ClientFrom.Header, f.trusts); {
+	case !found:
+		return client, clientUnnamed
+	case !client.IsValid():
+		return client, clientMisnamed
+	default:
+		return client, clientNamed
+	}
+}
+
+// isProxied reports whether the latest request has come from a trusted peer.
+func (x *httpExchange) isProxied() bool { return x.plan.naming != peerUntrusted }
+
+// assumeClient gives c, which has no server, the address of its request's client. Between two
+// requests that is the peer's. The port always stays the peer's.
+func (l *loop) assumeClient(c *conn, h *httpState) {
+	client, d := h.Client(), &c.half[clientSide]
+	if client == c.client {
+		return
+	}
+	if !d.is(hasPeer) { // not in httpState, which a tunnel drops
+		l.peers = append(l.peers, make([]netip.Addr, max(0, int(c.index)+1-len(l.peers)))...)
+		l.peers[c.index], d.flags = c.client, d.flags|hasPeer
+	}
+	c.client, h.from.addr, h.addrs.Client = client, client, netip.AddrPortFrom(client, h.addrs.Client.Port())
+}
+
+// peerOf returns who has opened c. With proxy_in that is the client in the PROXY header.
+func (l *loop) peerOf(c *conn) netip.Addr {
+	if c.half[clientSide].is(hasPeer) {
+		return l.peers[c.index]
+	}
+	return c.client
+}

@@ -1,0 +1,73 @@
+package http1
+
+import (
+	"bytes"
+	"net/netip"
+	"strconv"
+	"strings"
+	"unsafe"
+)
+
+// NamedClient returns the client that proxies have named in the fields of that name, which together
+// are one list. fields are the lines of a valid head after the first. The client is the last entry
+// that is not trusted, or else the first. Entries before it are the client's own claims, and never
+// count.
+//
+// found is false if there is no entry. The address is invalid then, or if that entry is malformed.
+func NamedClient(fields []byte, name string, trusted func(netip.Addr) bool) (client netip.Addr, found bool) {
+	for len(fields) > 0 {
+		var line []byte
+		if line, fields = cutLine(fields); len(line) <= len(name) || line[len(name)] != ':' || !equalFold(line[:len(name)], name) {
+			continue
+		}
+		for list := trimSeparators(line[len(name)+1:]); len(list) > 0; {
+			var entry []byte
+			list, entry = cutLastEntry(list)
+			if addr := parseEntry(entry); len(list) == 0 && !found || !addr.IsValid() || !trusted(addr) {
+				client, found = addr, true
+				break
+			}
+		}
+	}
+	return client, found
+}
+
+// isSeparator includes blanks, which alone separate two entries for nginx too.
+func isSeparator(c byte) bool { return c == ',' || isSpace(c) }
+
+// trimSeparators removes those at the end.
+func trimSeparators(list []byte) []byte {
+	for len(list) > 0 && isSeparator(list[len(list)-1]) {
+		list = list[:len(list)-1]
+	}
+	return list
+}
+
+// cutLastEntry cuts a list that does not end with a separator. Neither does the rest.
+func cutLastEntry(list []byte) (rest, entry []byte) {
+	at := len(list)
+	for at > 0 && !isSeparator(list[at-1]) {
+		at--
+	}
+	return trimSeparators(list[:at]), list[at:]
+}
+
+// parseEntry parses IPV4, IPV4:PORT, IPV6, [IPV6] or [IPV6]:PORT. For anything else the address is
+// invalid.
+func parseEntry(entry []byte) netip.Addr {
+	if bytes.IndexByte(entry, '%') >= 0 {
+		return netip.Addr{} // a zone means nothing on another machine
+	}
+	text := unsafe.String(unsafe.SliceData(entry), len(entry)) // only a zone or an error would keep it
+	if i := strings.LastIndexByte(text, ':'); i > 0 && (text[i-1] == ']' || strings.IndexByte(text, ':') == i) {
+		if port, err := strconv.ParseUint(text[i+1:], 10, 16); err != nil || port == 0 {
+			return netip.Addr{}
+		}
+		text = text[:i]
+	}
+	if strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") && strings.Contains(text, ":") {
+		text = text[1 : len(text)-1]
+	}
+	addr, _ := netip.ParseAddr(text)
+	return addr.Unmap()
+}

@@ -1,0 +1,25 @@
+package proxy
+
+// A response of pen's own ends an HTTP/1 connection, with two exceptions: a trusted peer has other
+// clients on it, and a client that is over its request_rate would cost a handshake for each attempt.
+
+// keepsAfterAnswer reports whether c goes on after the response that Route has chosen.
+func (l *loop) keepsAfterAnswer(c *conn, h *httpState) bool {
+	mustReconnect := h.from.arrival.stale || l.engine.movedAway.Load() && !c.stays()
+	return (h.isProxied() || h.plan.cause == RequestRate) && h.stream == nil && !mustReconnect && h.CanSkip()
+}
+
+// resumeAfterAnswer goes on with the next request. It has a turn of its own, or a client that pipelines
+// refused requests would keep the loop to itself.
+func (l *loop) resumeAfterAnswer(c *conn, h *httpState) {
+	h.keptAfterAnswer, h.toSkip = false, uint32(h.RequestBodyLeft())
+	l.releaseServer(c, h, h.plan.cause)
+}
+
+// skipBody returns what follows the body of the answered request in the client's input.
+func (h *httpState) skipBody(c *conn, in []byte) []byte {
+	n, d := min(h.toSkip, uint32(len(in))), &c.half[clientSide]
+	h.toSkip -= n
+	d.read -= min(d.read, uint64(n)) // or the next client would be charged for it
+	return in[n:]
+}
