@@ -18,8 +18,10 @@ func (d *daemon) newCertificateManager(leads func() bool, keys ...cluster.Key) *
 	c := acme.Config{State: d.state, Leads: leads, Commit: d.commitCertificate, UserAgent: "pen/" + d.version, Transport: d.host.CA, Log: d.log}
 	c.Stored = func() *state.Files { return d.revisions.WithFiles(d.state.View()).Files() }
 	c.Allowed = func() acme.Allowed {
-		l := d.local.Load()
-		return acme.Allowed{Programs: l.Programs, Keys: l.PasswordUses}
+		d.change.Lock()
+		defer d.change.Unlock()
+		l := d.proxyLocal() // with those of a reload, whose commit starts an order at once
+		return acme.Allowed{Programs: l.Programs, Keys: l.Passwords}
 	}
 	for _, key := range keys {
 		if key != (cluster.Key{}) {

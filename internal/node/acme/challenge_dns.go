@@ -47,14 +47,14 @@ func publishTimeout(s state.ACME, name string) time.Duration {
 	return providerTimeout + max(propagationTimeout, dnsDelay(s))
 }
 
-func (m *Manager) provider(ctx context.Context, s state.ACME) (provider, error) {
+func (m *Manager) provider(s state.ACME) (provider, error) {
 	switch file := s.DNS.Program; {
 	case s.DNS.Host != "":
-		key, err := loadKey(ctx, m, s, state.OptACMEDNSKeyFile, txtrecord.ParseKey)
+		key, err := loadKey(m, s, state.OptACMEDNSKeyFile, txtrecord.ParseKey)
 		return txtrecord.Updater{Server: s.DNS.Server(), Key: key, Dial: dnssearch.Dial}, err
 	case file == "":
 		return nil, errors.New("it is not set")
-	case !isSoon(ctx, func() bool { return slices.Contains(m.Allowed().Programs, file) }):
+	case !slices.Contains(m.Allowed().Programs, file):
 		return nil, fmt.Errorf("the file of the node that orders does not name the program %s", file)
 	}
 	return txtrecord.Hook{File: s.DNS.Program, Turn: m.hookTurn}, nil
@@ -89,7 +89,7 @@ func (o *order) addTXT(ctx context.Context, value string) error {
 	ctx, cancel := context.WithTimeout(ctx, providerTimeout)
 	defer cancel()
 	c, s := &o.record, o.view.Global.ACME
-	p, err := o.m.provider(ctx, s)
+	p, err := o.m.provider(s)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func isCleanupDue(names []string, c state.Certificate, now time.Time) bool {
 func (m *Manager) cleanUp(ctx context.Context, s state.ACME, c state.Certificate) error {
 	removing, cancel := context.WithTimeout(ctx, providerTimeout)
 	defer cancel()
-	p, err := m.provider(removing, s)
+	p, err := m.provider(s)
 	if err == nil {
 		err = p.Remove(removing, c.TXT.Name, c.TXT.Value)
 	}

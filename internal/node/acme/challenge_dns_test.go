@@ -223,11 +223,11 @@ func TestAKeyOutlastsItsFileAndStaysWithItsServer(t *testing.T) {
 		}
 		z.PreloadKeys()
 		os.Remove(s.DNSKeyFile)
-		if _, err := z.provider(z.t.Context(), s); err != nil {
+		if _, err := z.provider(s); err != nil {
 			z.t.Errorf("without the file: %v", err)
 		}
 		s.DNS.Port = 2
-		if _, err := z.provider(z.t.Context(), s); err == nil || !strings.Contains(err.Error(), "does not name this key for 127.0.0.1 port 2") {
+		if _, err := z.provider(s); err == nil || !strings.Contains(err.Error(), "does not name this key for 127.0.0.1 port 2") {
 			z.t.Errorf("with another server: got %v", err)
 		}
 	})

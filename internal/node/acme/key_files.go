@@ -1,17 +1,14 @@
 package acme
 
 import (
-	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	rfc8555 "github.com/mholt/acmez/v3/acme"
 
-	"pen/internal/base/wait"
 	"pen/internal/node/acme/txtrecord"
 	"pen/proxy"
 	"pen/state"
@@ -26,26 +23,16 @@ type Allowed struct {
 	Keys     []state.PasswordUse
 }
 
-// isSoon reports whether something is allowed within a few seconds. A reload commits the settings,
-// which starts an order, just before the rest of the node's file takes effect.
-func isSoon(ctx context.Context, allowed func() bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	return wait.Until(ctx, pollInterval, allowed) == nil
-}
-
 // loadKey returns the key in the file of an option, if the node's own file or the revision names it
 // for the server that s has.
-func loadKey[K any](ctx context.Context, m *Manager, s state.ACME, o state.Option, parse func(string) (K, error)) (none K, _ error) {
+func loadKey[K any](m *Manager, s state.ACME, o state.Option, parse func(string) (K, error)) (none K, _ error) {
 	uses := s.KeyUses()
 	i := slices.IndexFunc(uses, func(u state.PasswordUse) bool { return u.Option() == o })
 	if i < 0 {
 		return none, fmt.Errorf("%v is not set", o)
 	}
 	use, stored := uses[i], m.Stored()
-	if !isSoon(ctx, func() bool {
-		return slices.Contains(m.Allowed().Keys, use) || stored != nil && slices.Contains(stored.Passwords, use)
-	}) {
+	if !slices.Contains(m.Allowed().Keys, use) && (stored == nil || !slices.Contains(stored.Passwords, use)) {
 		return none, fmt.Errorf("%v: the configuration file does not name this key for %s port %d", o, use.Host, use.Port)
 	}
 	text, err := m.readOrRecall(stored, use)

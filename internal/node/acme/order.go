@@ -211,7 +211,7 @@ func (o *order) register(ctx context.Context, account rfc8555.Account) (rfc8555.
 			return known, err
 		}
 		o.ca.status = 0 // that refusal was expected, and explains no later error
-		binding, err := loadKey(ctx, o.m, s, state.OptACMEEABFile, parseBinding)
+		binding, err := loadKey(o.m, s, state.OptACMEEABFile, parseBinding)
 		if err == nil {
 			err = account.SetExternalAccountBinding(ctx, o.ca.Client, binding)
 		}
