@@ -118,6 +118,7 @@ func (c *checks) run(statements []Statement) {
 	c.httpPort("web", c.Local.Web)
 	faults |= c.faultsIn(FaultyLogs, c.logs)
 	c.duplicates(statements)
+	c.cutValues(statements)
 	for _, s := range statements {
 		if s.Keyword.noEffect != nil && !s.quiet {
 			if instead := s.Keyword.noEffect(&s); instead != "" {
@@ -185,7 +186,7 @@ func (c *checks) services() {
 		c.answers(s)
 		c.rules(s)
 		c.routes(s)
-		c.closedPaths(s)
+		c.closedRoutes(s)
 		c.transparent(s)
 		c.survive(s)
 		c.serveStandby(s)

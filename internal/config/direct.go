@@ -1,8 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
+	"strconv"
 
 	"pen/state"
 )
@@ -101,6 +104,9 @@ func (c *checks) direct(s *state.Service) {
 	for i := range s.Servers {
 		c.directServer(s, i)
 	}
+	if s.Emergency != nil && CanHold(c.Local.Peers, s.Emergency.IP) {
+		c.warnf(position{s.Name, "emergency", 0}, "emergency: %s", DirectToNode)
+	}
 	c.tarpit(s)
 }
 
@@ -151,6 +157,8 @@ func (c *checks) directServer(s *state.Service, i int) {
 		c.errorf(at, "server %d is a path: with dsr_if packets go to other machines", i)
 	case c.directTo(s, server.IP):
 		c.errorf(at, "server %d is the address that clients talk to: name the server's own address", i)
+	case CanHold(c.Local.Peers, server.IP):
+		c.warnf(at, "server %s: %s", cmp.Or(server.Name, strconv.Itoa(i)), DirectToNode)
 	case server.Port != 0 && s.Listen.Addr.Port() != 0 && server.Port != s.Listen.Addr.Port():
 		c.warnf(at, "server %d port %d: with dsr_if packets arrive at port %d", i, server.Port, s.Listen.Addr.Port())
 	}
@@ -165,4 +173,14 @@ func (c *checks) directTo(s *state.Service, ip netip.Addr) bool {
 		return c.isVIP(ip)
 	}
 	return ip.IsValid() && ip == s.Listen.Addr.Addr()
+}
+
+// DirectToNode explains that a node cannot be a server of direct server return: the holder sends no
+// packets to itself, and a standby must not have the address.
+const DirectToNode = "with dsr_if, a server on one of the nodes answers no client: remove dsr_if and give the servers another port, " +
+	"or replace the service with `track`"
+
+// CanHold reports whether addr is that of a peer other than a witness.
+func CanHold(peers []Peer, addr netip.Addr) bool {
+	return slices.ContainsFunc(peers, func(p Peer) bool { return !p.Witness && p.Addr.Addr() == addr })
 }

@@ -8,7 +8,7 @@ import (
 	"pen/state"
 )
 
-// A path is closed by a route to a service that refuses clients. Other routes can lead past it.
+// A name or path is closed by a route to a service that refuses clients. Other routes can lead past it.
 
 // parsedRoute is a route with the parts of its pattern.
 type parsedRoute struct {
@@ -17,22 +17,71 @@ type parsedRoute struct {
 	path          state.Path
 }
 
-// closedPaths warns about each closed path that another route opens. It names the first such route.
-func (c *checks) closedPaths(s *state.Service) {
-	var closed, open []parsedRoute
+// closedRoutes warns about each closed name or path that another route opens. It names the first
+// such route.
+func (c *checks) closedRoutes(s *state.Service) {
+	var all, closedNames, closed, open []parsedRoute
 	for _, pattern := range s.Routes.Patterns() {
 		name, path := state.SplitPattern(pattern)
 		r := parsedRoute{s.Routes[pattern], pattern, name, state.ParsePath(path)}
+		all = append(all, r)
 		switch to := c.View.Service(r.To); {
 		case to == nil:
 		case to.HTTP.Respond >= http.StatusBadRequest, to.ClientACL != s.ClientACL && c.hasEntries(to.ClientACL):
 			if path != "" {
 				closed = append(closed, r)
+			} else if strings.Contains(name, "*") {
+				closedNames = append(closedNames, r)
 			}
 		case !to.HTTP.AnswersAll():
 			open = append(open, r)
 		}
 	}
+	for i := range closedNames {
+		c.closedName(s, &closedNames[i], open, all)
+	}
+	c.closedPaths(s, closed, open)
+}
+
+// closedName warns if an open pattern takes some of the hosts of refusal. One that lies wholly within
+// refusal is an intended exception.
+func (c *checks) closedName(s *state.Service, refusal *parsedRoute, open, all []parsedRoute) {
+	for _, r := range open {
+		if state.NameMatches(refusal.name, r.name) || !takesHostsFrom(r.name, refusal.name) {
+			continue
+		}
+		for _, name := range commonNames(refusal.name, r.name) {
+			decided := slices.ContainsFunc(all, func(o parsedRoute) bool {
+				return (o.pattern == o.name || o.path == r.path) && state.NameMatches(o.name, name) && state.CompareNames(o.name, r.name) < 0
+			})
+			if !decided {
+				c.warnf(position{s.Name, "route " + r.pattern, 0}, "route %s lets requests bypass route %s %s: add `route %s%s %v`, or the same with service %s to keep that name open",
+					r.pattern, refusal.pattern, refusal.To, name, r.pattern[len(r.name):], refusal.Route, r.To)
+				return
+			}
+		}
+	}
+}
+
+// commonNames returns names of routes that lie within both a and b, which have wildcards. Those of
+// admin.* and *.test are admin.*.test and admin.test. The list is incomplete if both have two wildcards.
+func commonNames(a, b string) (names []string) {
+	for _, pair := range [][2]string{{a, b}, {b, a}} {
+		head := pair[0][:strings.LastIndexByte(pair[0], '*')]
+		_, tail, _ := strings.Cut(pair[1], "*")
+		names = append(names, head+"*"+tail, head+tail)
+		for n := 1; n <= len(tail); n++ {
+			if strings.HasSuffix(head, tail[:n]) {
+				names = append(names, head+tail[n:])
+			}
+		}
+	}
+	return slices.DeleteFunc(names, func(name string) bool {
+		return strings.Count(name, "*") > 2 || !state.NameMatches(a, name) || !state.NameMatches(b, name)
+	})
+}
+
+func (c *checks) closedPaths(s *state.Service, closed, open []parsedRoute) {
 	for _, refusal := range closed {
 		for _, r := range open {
 			path, opens := r.opens(&refusal, s)

@@ -37,6 +37,15 @@ func strictSlot(a Arg, text string) (int, bool) {
 	return n, ok && n >= a.Min && n <= a.Max
 }
 
+// wantSlot says what is expected instead of text, with the rule for names if text is no number. The
+// control port keeps its released reply.
+func (r *parser) wantSlot(a Arg, text string) string {
+	if _, number := strictInt(text); number || r.context == InControl {
+		return a.want()
+	}
+	return a.want() + ", which begins with a letter and has up to 64 letters, digits, '-', '_' and '.'"
+}
+
 // startsWithEndpoint reports whether the words after `server N` begin with HOST[:PORT] or a path. A
 // host without a dot needs its port, or a mistyped key would be taken for one.
 func startsWithEndpoint(words []field) bool {

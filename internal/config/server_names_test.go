@@ -124,3 +124,12 @@ func TestAddressesOfClients(t *testing.T) {
 		}
 	}
 }
+
+func TestABadServerNameGetsTheRule(t *testing.T) {
+	for _, name := range []string{"1web", "_web", "web!"} {
+		_, err := ParseReader("conf", strings.NewReader("server "+name+" 10.0.0.1:80\n"))
+		if err == nil || !strings.Contains(err.Error(), "begins with a letter") {
+			t.Errorf("%s: got %v, want the rule for names", name, err)
+		}
+	}
+}

@@ -71,6 +71,13 @@ func (p *planDraft) assignRange(service, name string) (first, last int) {
 	return d.used.TakeRange(state.DiscoverySlots)
 }
 
+// isSurplus reports whether s is about the servers of a service that has run out of numbers. The
+// line that did so has an error, and planning the later ones would take quadratic time.
+func (p *planDraft) isSurplus(s *Statement) bool {
+	d := p.services[s.Service]
+	return d != nil && d.used[state.MaxServers] && (s.Keyword.Name == "server" || s.Keyword.Name == "discover")
+}
+
 // assigned returns the lines whose numbers were assigned, by service.
 func (p *planDraft) assigned() map[string]state.Assigned {
 	all := map[string]state.Assigned{}

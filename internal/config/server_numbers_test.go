@@ -1,6 +1,8 @@
 package config
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -42,6 +44,20 @@ func TestMistakesInLinesWithoutNumbers(t *testing.T) {
 		}
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestOnlyTheFirstSurplusServerIsPlanned(t *testing.T) {
+	for _, format := range []string{"server s%d 10.0.0.1:80\n", "discover s%d.test:80\n"} {
+		var text strings.Builder
+		text.WriteString("discover all.test:80 slots 0-4095\n")
+		for i := range 5 {
+			fmt.Fprintf(&text, format, i)
+		}
+		_, err := Planner{}.Plan(t.Context(), read(t, text.String()))
+		if errs, _ := errors.AsType[Errors](err); len(errs) != 1 || errs[0].Line != 2 {
+			t.Errorf("got %v, want one error, in line 2", err)
 		}
 	}
 }

@@ -367,7 +367,7 @@ func (p *planDraft) findPorts(e *environment, statements []Statement) {
 // creates it.
 func (p *planDraft) step(e *environment, s *Statement) ([]state.Op, error) {
 	switch {
-	case s.Keyword.Kind != KindReplicated:
+	case s.Keyword.Kind != KindReplicated, p.isSurplus(s):
 		return nil, nil
 	case s.Keyword.PerService && s.context == InControl && !p.exists(s.Service):
 		return nil, rejectedWith("", UnknownService(p.view, s.Service))

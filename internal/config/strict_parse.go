@@ -225,7 +225,7 @@ func (r *parser) arg(s *Statement, what string, a Arg, w field) Value {
 	case TypeSlot:
 		var ok bool
 		if v.Int, ok = strictSlot(a, w.text); !ok {
-			r.fail(w.column, fmt.Sprintf("%q for %s", w.text, what), a.want(), "")
+			r.fail(w.column, fmt.Sprintf("%q for %s", w.text, what), r.wantSlot(a, w.text), "")
 		}
 	case TypeEnum:
 		if !slices.Contains(a.Among, w.text) {

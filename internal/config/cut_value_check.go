@@ -1,0 +1,30 @@
+package config
+
+import "strings"
+
+// hashSpellings has the keywords whose value is free text, and how each gets a word with a leading #.
+var hashSpellings = map[string]string{
+	"respond": `write \x23 for the #`,
+	"health":  `write \x23 for the #`,
+	"track":   `write \x23 for the #`,
+	"header":  "remove the space before it",
+}
+
+// cutValues warns about each comment that looks like a part of the value before it, as in
+// `color: #fff`.
+func (c *checks) cutValues(statements []Statement) {
+	warned := map[Pos]bool{} // each service has a copy of the lines of `defaults`
+	for i := range statements {
+		s := &statements[i]
+		spelling := hashSpellings[s.Keyword.Name]
+		if spelling == "" || s.No || s.context != InFile || warned[s.Pos] {
+			continue
+		}
+		words := fields(s.Text, " \t")
+		if comment := words[len(withoutComment(words)):]; len(comment) > 0 && strings.Trim(comment[0].text, "#") != "" {
+			at := position{word: s.Text}
+			c.positions[at], warned[s.Pos] = s.Pos, true
+			c.warnf(at, "%s: %.20q begins a comment: if it belongs to the value, %s; otherwise put a space after the #", s.Keyword.Name, comment[0].text, spelling)
+		}
+	}
+}
