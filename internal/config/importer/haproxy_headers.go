@@ -101,6 +101,8 @@ func (p *proxy) header(s *statement, action state.HeaderAction, name, value, con
 	value = variables.Replace(spaced)
 	r.Value, r.clients = strings.ReplaceAll(value, "\x00", "%"), p.tlsCondition(condition)
 	switch err := r.Check(); {
+	case strings.HasPrefix(condition, "-m "):
+		p.headers = append(p.headers, r.lose(p.note, "`header` takes no pattern (-m "+s.arg(4)+"): write a `header ... remove` for each name that matches")...)
 	case r.clients == 0:
 		p.headers = append(p.headers, r.lose(p.note, "`header` has no conditions, but a service behind a `route` can have its own rules")...)
 	case value == "%[ssl_fc]":

@@ -190,7 +190,7 @@ func (h *haproxy) scan(s *source) {
 			continue
 		}
 		line := &statement{at: at, words: words}
-		if h.conditions.met() || line.arg(0) == ".elif" {
+		if h.conditions.met() && !isUnneeded(line) || line.arg(0) == ".elif" {
 			for _, name := range unknown {
 				h.notes.add(blocking, at, "$"+name, unsetVariable)
 			}

@@ -171,6 +171,12 @@ func (h *haproxy) word(p *proxy, s *statement) {
 	}
 }
 
+// isUnneeded reports whether a line is left out without a loss, whatever its arguments are.
+func isUnneeded(s *statement) bool {
+	t, ok := proxyWords[s.arg(0)]
+	return ok && t.translate == nil && t.severity == needless
+}
+
 const unknownWord = "unknown to the import: check in haproxy's manual whether you need it"
 
 // oldTimeout takes a word of old versions over as today's timeout of that name.

@@ -83,7 +83,7 @@ func (c *check) unchecked(notes *Notes, at config.Pos) {
 }
 
 // spareMySQL replaces bare connects to the port of MySQL, which blocks addresses that never log in.
-func (s *service) spareMySQL() {
+func (s *service) spareMySQL(notes *Notes) {
 	i := s.index("health")
 	if i < 0 || s.lines[i].words[1] != "tcp" {
 		return
@@ -91,6 +91,8 @@ func (s *service) spareMySQL() {
 	mysql := len(s.servers) > 0 && !slices.ContainsFunc(s.servers, func(v server) bool { return cmp.Or(v.healthPort, v.port) != 3306 })
 	if port := s.value("health_port"); port == "3306" || port == "" && mysql {
 		s.lines[i].words = []string{"health", "mysql"}
+		notes.add(needless, s.lines[i].at, "check of port 3306", "it becomes `health mysql`, because MySQL blocks addresses that connect and never log in; "+
+			"write `health tcp` if another program has that port")
 	}
 }
 

@@ -145,3 +145,28 @@ func TestMistakeInDefaultsIsReportedOnce(t *testing.T) {
 		t.Errorf("want one error in\n%s", notes)
 	}
 }
+
+func TestNotesGiveTheTrueReason(t *testing.T) {
+	for _, c := range []translation{
+		{"MySQL", "server b 10.0.0.2:3306 check", []string{"health mysql\n", "note: check of port 3306"}},
+		{"variable in a dropped line", `server b 10.0.0.2:80; log-format "${HAPROXY_HTTP_LOG_FMT} %ci"`, []string{"!UNRESOLVED"}},
+		{"variable in a rule", `server b 10.0.0.2:80; http-request deny if { path "/$SECRET" }`, []string{"$SECRET: is not set"}},
+		{"pattern of headers", "server b 10.0.0.2:80; http-request del-header ^x-b3-.* -m reg", []string{"UNRESOLVED", "no pattern (-m reg)", "!conditions"}},
+	} {
+		c.run(t, "haproxy.cfg", "listen web; mode http; bind :80; ", "")
+	}
+}
+
+func TestDirectReturnToANodeIsADanger(t *testing.T) {
+	const head = "vrrp_instance a {; unicast_src_ip 10.0.0.11; unicast_peer {; 10.0.0.12; }; virtual_ipaddress {; 10.0.0.10/24; }; }; " +
+		"virtual_server 10.0.0.10 80 {; real_server 10.0.0.21 80 {; }; "
+	for _, c := range []translation{
+		{"this node", "lb_kind DR; real_server 10.0.0.11 80 {; }", []string{"danger: real_server: with dsr_if"}},
+		{"the other node", "lb_kind DR; real_server 10.0.0.12 80 {; }", []string{"danger: real_server: with dsr_if"}},
+		{"local apology", "lb_kind DR; sorry_server 127.0.0.1 80", []string{"danger: sorry_server: with dsr_if"}},
+		{"other machines", "lb_kind DR", []string{"!danger"}},
+		{"relayed", "lb_kind NAT; real_server 10.0.0.12 8080 {; }", []string{"!danger"}},
+	} {
+		c.run(t, "keepalived.conf", head, "; }")
+	}
+}

@@ -156,7 +156,7 @@ func (s *setup) serve(o *service, subject string, notes *Notes) bool {
 		}
 		o.servers = o.servers[:state.MaxServers]
 	}
-	o.spareMySQL()
+	o.spareMySQL(notes)
 	o.spareConnections()
 	s.services = append(s.services, o)
 	return true
@@ -252,6 +252,30 @@ func (s *setup) withoutItself(notes *Notes) {
 	s.services = slices.DeleteFunc(s.services, func(o *service) bool {
 		return o.listen != "" && len(o.servers)+len(o.routes) == 0 && !o.answersItself() && !o.closed
 	})
+}
+
+// reportDirectToNodes reports the servers of direct server return that are nodes too, as LVS allows.
+func (s *setup) reportDirectToNodes(notes *Notes) {
+	isNode := func(v *server) bool {
+		addr, _ := netip.ParseAddr(v.address)
+		if s.peers != nil {
+			return addr.IsLoopback() || config.CanHold(s.peers, addr)
+		}
+		return addr.IsLoopback() || config.CanHold(s.namedPeers(), addr) || slices.Contains(s.local, addr)
+	}
+	for _, o := range s.services {
+		if !o.hasKeyword("dsr_if") {
+			continue
+		}
+		for i := range o.servers {
+			if isNode(&o.servers[i]) {
+				notes.add(danger, o.servers[i].at, "real_server", config.DirectToNode)
+			}
+		}
+		if o.backup != nil && isNode(o.backup) {
+			notes.add(danger, o.backup.at, "sorry_server", config.DirectToNode)
+		}
+	}
 }
 
 // serveOnStandbys lets every node serve what haproxy served on other addresses than the virtual ones.
