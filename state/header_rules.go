@@ -130,10 +130,11 @@ const (
 	VarScheme
 	VarPort
 	VarCertSubject
-	VarCert // from level 6 on
+	VarCert   // from level 6 on
+	VarCertDN // from level 7 on
 )
 
-var variableNames = []string{"$client", "$host", "$scheme", "$port", "$client_cert_subject", "$client_cert"}
+var variableNames = []string{"$client", "$host", "$scheme", "$port", "$client_cert_subject", "$client_cert", "$client_cert_dn"}
 
 // ValuePart is a literal text and the variable that follows it, if any.
 type ValuePart struct {
@@ -158,6 +159,12 @@ func SplitHeaderValue(value string) (parts []ValuePart, _ error) {
 		parts = append(parts, ValuePart{text, Variable(i + 1)})
 	}
 	return parts, nil
+}
+
+// uses reports whether the rule's value has that variable.
+func (r HeaderRule) uses(v Variable) bool {
+	parts, _ := SplitHeaderValue(r.Value)
+	return slices.ContainsFunc(parts, func(p ValuePart) bool { return p.Variable == v })
 }
 
 // Of returns the rules for one Header.

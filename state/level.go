@@ -2,7 +2,6 @@ package state
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -105,7 +104,10 @@ func requiredLevelOf(o Op) Level {
 			return 5
 		}
 	case SetHeader:
-		if parts, _ := SplitHeaderValue(o.Rule.Value); slices.ContainsFunc(parts, func(p ValuePart) bool { return p.Variable == VarCert }) {
+		switch {
+		case o.Rule.uses(VarCertDN):
+			return 7
+		case o.Rule.uses(VarCert):
 			return 6
 		}
 	case SetServer:

@@ -87,7 +87,7 @@ var anyOp = rapid.OneOf(
 	op(func(t *rapid.T) SetHeader {
 		return SetHeader{Rule: HeaderRule{
 			rapid.Bool().Draw(t, "response"), HeaderAction(rapid.IntRange(0, 4).Draw(t, "action")),
-			rapid.SampledFrom([]string{"Via", "via", "X-A", "TE"}).Draw(t, "name"), rapid.SampledFrom([]string{"", "a", "b $host", "$client_cert"}).Draw(t, "value"),
+			rapid.SampledFrom([]string{"Via", "via", "X-A", "TE"}).Draw(t, "name"), rapid.SampledFrom([]string{"", "a", "b $host", "$client_cert", "$client_cert_dn"}).Draw(t, "value"),
 		}}
 	}),
 	op(func(t *rapid.T) RemoveNamedACL { return RemoveNamedACL{anyListName.Draw(t, "list")} }),

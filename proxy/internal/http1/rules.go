@@ -163,6 +163,8 @@ func (v *variables) appendTo(out []byte, which state.Variable) []byte {
 		return strconv.AppendUint(out, uint64(v.port), 10)
 	case which == state.VarCertSubject:
 		return appendSubject(out, v.subject)
+	case which == state.VarCertDN && v.certificate != nil:
+		return appendSubject(out, readableSubject(v.certificate))
 	case which == state.VarCert:
 		return base64.StdEncoding.AppendEncode(out, v.certificate.Raw)
 	}
