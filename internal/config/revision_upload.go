@@ -32,6 +32,9 @@ func (d directory) Read(name string, _ bool) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
+	if mode.IsDir() {
+		return nil, fmt.Errorf("read %s: is a directory, with nothing that can be stored; if it is for ssl_certificate, remove it to keep the cluster's certificates", file.Name())
+	}
 	if !mode.IsRegular() {
 		return nil, fmt.Errorf("read %s: is %s, with nothing that can be stored", file.Name(), kindOf(mode))
 	}

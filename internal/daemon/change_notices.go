@@ -9,15 +9,17 @@ import (
 	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/internal/node/dns"
+	"pen/internal/node/reload"
 	"pen/internal/node/revision"
 	"pen/state"
 )
 
 // What the requester of a change is told beside the reply. A preview tells the same.
 
-// warnOfLosses names the services, certificates and chains that a change takes away.
+// warnOfLosses names the services, certificates, chains and restrictions that a change takes away.
 func (d *daemon) warnOfLosses(ctx context.Context, before, after *state.View) {
-	for _, text := range revision.Losses(d.revisions.WithFiles(before), d.revisions.WithFiles(after)) {
+	losses := revision.Losses(d.revisions.WithFiles(before), d.revisions.WithFiles(after))
+	for _, text := range append(losses, reload.ListWarnings(before, after)...) {
 		notice.Warn(ctx, "%s", text)
 	}
 }

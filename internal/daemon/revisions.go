@@ -33,6 +33,9 @@ func (d *daemon) Revise(ctx context.Context, by string, r revision.Request, chec
 	if err := d.Revisable(); err != nil {
 		return nil, err
 	}
+	if r.Lineage != "" && d.state.View().Revision().Number == 0 {
+		return []string{"no difference: there is no revision that could use the certificate"}, nil
+	}
 	// certbot runs its hook once, and nobody is there to repeat it with force on the survivor of a pair.
 	forced = forced || r.Lineage != "" && d.Changeable(true) == nil
 	for range maxMergeTries {

@@ -101,6 +101,8 @@ func TestApplyKeepsTheRenewalOfAnOlderProgram(t *testing.T) {
 		files.Superseded, files.Data = nil, oneFile(0, "a.pem", certificateFor(w.t, time.Hour)).Files
 		w.commit(n.revisions.Seal(n.state.View(), &files, "replace, control ann"))
 		w.revises("apply -", first, "no difference: revision 2", "has been renewed")
+		w.put("moved.pem", string(first.Files["a.pem"]))
+		w.revises("apply -", w.site(baseSite, "ssl_certificate moved.pem"), "warning: moved.pem is an outdated copy of a.pem")
 	})
 }
 
@@ -167,6 +169,27 @@ func TestChangesSayWhatTheyUndo(t *testing.T) {
 		w.revises("apply -", w.site(site, "tracking 5"), "undoes a change of site.conf in revision 2 (edit by root)", "has been renewed")
 		w.revises("apply -", w.site("service a", site, "service b / http / respond 200"), "service a replaces service default", "state maint")
 		w.revises("apply - check", w.site("service www", site), "service www replaces service a", "removes service b")
+	})
+}
+
+func TestAFileThatOverrulesAListWarns(t *testing.T) {
+	inWorld(t, single, false, func(w *world) {
+		w.writeFile("acl p permit 192.0.2.7 / acl p permit 192.0.2.8 / acl 1 deny 192.0.2.9")
+		for _, command := range []string{"reload", "acl p remove 192.0.2.7", "acl 1 permit 192.0.2.7"} {
+			w.works(command)
+		}
+		w.writeFile("acl q permit 192.0.2.7 / acl q permit 192.0.2.8 / acl 1 permit 192.0.2.7 / acl 1 deny 192.0.2.9")
+		w.revises("reload", noUpload, "changed in it: - acl p permit 192.0.2.7", "access list 1 now permits every client")
+	})
+}
+
+func TestTheHookIgnoresAnotherTypeOfKey(t *testing.T) {
+	inWorld(t, single, false, func(w *world) {
+		w.changeOver()
+		other := newKeyPair(w.t, time.Hour, "localhost").lineage()
+		w.revises("replace -", other, "no difference")
+		w.revises("apply -", w.site(baseSite, "ssl_certificate a.pem"), "revision 1\n")
+		w.revises("replace -", other, "no difference", "is not installed", "Ed25519", "ECDSA")
 	})
 }
 

@@ -26,10 +26,20 @@ func (d *Draft) keepCertificates(pairs []pair, absent []string) {
 			delete(supplied, name)
 		}
 	}
+	renewedAs := map[uint64]string{}
+	for name, versions := range d.current.Superseded {
+		for _, sum := range versions {
+			renewedAs[sum] = name
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(supplied)) {
-		if sum := digest(supplied[name]); sum != digest(d.current.Data[name]) && slices.Contains(d.current.Superseded[name], sum) {
+		switch sum := digest(supplied[name]); {
+		case sum == digest(d.current.Data[name]):
+		case slices.Contains(d.current.Superseded[name], sum):
 			keep(name)
 			d.tell(notice.KindHint, "%s has been renewed in the cluster, and that version stays; penctl replace would install your copy", name)
+		case renewedAs[sum] != "":
+			d.tell(notice.KindWarning, "%s is an outdated copy of %s, which has been renewed since: renew it too, with penctl replace", name, renewedAs[sum])
 		}
 	}
 	for _, p := range pairs {
@@ -72,33 +82,29 @@ func (d *Draft) placeLineage(pairs []pair, dir string) error {
 	case len(d.source.supplied) > 0:
 	case similar >= 0:
 		d.tell(notice.KindWarning, "%s is not installed: it is for %s, and %s is for %s; if it is the successor of that, apply it once",
-			file, textfmt.And(names), pairs[similar].file, textfmt.And(hostNames(pairs[similar].leaf)))
+			file, offered.identity(), pairs[similar].file, pairs[similar].identity())
 	default:
 		d.tell(notice.KindHint, "pen uses no certificate for %s", textfmt.And(names))
 	}
 	return nil
 }
 
-// renewedBy returns the certificate that was read from the same path, and the copies for exactly the
-// same names. A site may have several of those, so it prefers the same type of key and the same CA.
-func renewedBy(offered pair, pairs []pair) []pair {
-	only := func(all []pair, fits func(pair) bool) []pair {
-		return slices.DeleteFunc(slices.Clone(all), func(p pair) bool { return !fits(p) })
-	}
+// renewedBy returns the certificate that was read from the same path, and its copies. A site may have
+// others for the same names, with another type of key or from a CA for tests.
+func renewedBy(offered pair, pairs []pair) (renewed []pair) {
 	live := path.Dir(path.Dir(offered.file))
-	copies := only(pairs, func(p pair) bool {
+	for _, p := range pairs {
 		otherLineage := path.Dir(path.Dir(p.file)) == live && path.Dir(p.file) != path.Dir(offered.file)
-		return !otherLineage && slices.Equal(hostNames(p.leaf), hostNames(offered.leaf))
-	})
-	for _, alike := range []func(pair) bool{
-		func(p pair) bool { return p.leaf.PublicKeyAlgorithm == offered.leaf.PublicKeyAlgorithm },
-		func(p pair) bool { return slices.Equal(p.leaf.Issuer.Organization, offered.leaf.Issuer.Organization) },
-	} {
-		if better := only(copies, alike); len(better) > 0 {
-			copies = better
+		if p.file == offered.file || !otherLineage && p.identity() == offered.identity() {
+			renewed = append(renewed, p)
 		}
 	}
-	return append(copies, only(pairs, func(p pair) bool { return p.file == offered.file })...)
+	return renewed
+}
+
+// identity describes what a renewal keeps. A CA changes its intermediates, but not their organization.
+func (p pair) identity() string {
+	return fmt.Sprintf("%s (%v key, issued by %q)", textfmt.And(hostNames(p.leaf)), p.leaf.PublicKeyAlgorithm, strings.Join(p.leaf.Issuer.Organization, ", "))
 }
 
 // checkSameSites refuses a server certificate that shares no name with the one that it replaces.

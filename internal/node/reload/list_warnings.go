@@ -1,0 +1,53 @@
+package reload
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pen/internal/config"
+	"pen/state"
+)
+
+// ListWarnings names the access lists in which a file has overruled commands in a way that may admit
+// clients. The settings then agree with the file, so nothing else would show it.
+func ListWarnings(before, after *state.View) (warnings []string) {
+	if bytes.Equal(before.Seed, after.Seed) {
+		return nil
+	}
+	seed, err := LastFileSettings(before)
+	if err != nil {
+		return nil // the merge has reported it
+	}
+	var lists []state.List
+	for i := range before.ACL {
+		lists = append(lists, state.Numbered(i))
+	}
+	for _, l := range before.Named {
+		lists = append(lists, state.List{Name: l.Name})
+	}
+	for _, l := range lists {
+		switch read, was, is := seed.List(l), before.List(l), after.List(l); {
+		case read != nil && slices.Equal(read.Entries, was.Entries):
+		case is == nil:
+			warnings = append(warnings, fmt.Sprintf("access list %v is removed, and no other list gets what commands have changed in it: %s", l, entryChanges(l, read, was)))
+		case is.PermitsByDefault() && !was.PermitsByDefault():
+			warnings = append(warnings, fmt.Sprintf("access list %v now permits every client that no entry matches, because it no longer ends with a permit", l))
+		}
+	}
+	return warnings
+}
+
+func entryChanges(l state.List, from, to *state.ACL) string {
+	var lines []string
+	empty := state.New().View()
+	for _, d := range config.Differences(empty.WithList(l, from), empty.WithList(l, to)) {
+		sign := "- "
+		if d.Second {
+			sign = "+ "
+		}
+		lines = append(lines, sign+d.Line)
+	}
+	return strings.Join(lines, "; ")
+}
