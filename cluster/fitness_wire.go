@@ -27,11 +27,12 @@ type fitnessJSON struct {
 	Cause         Cause `json:"cause,omitempty"`
 	ServiceFaults int   `json:"service_faults,omitempty"`
 	Announces     bool  `json:"announces,omitempty"`
+	Defers        bool  `json:"defers,omitempty"`
 }
 
 // setFitness puts f into the report, for all versions.
 func (n *nodeReport) setFitness(f Fitness) {
-	n.Fitness = &fitnessJSON{f.Capacity.All, f.Capacity.Addresses, f.Cause, f.ServiceFaults, f.StillAnnounces}
+	n.Fitness = &fitnessJSON{f.Capacity.All, f.Capacity.Addresses, f.Cause, f.ServiceFaults, f.StillAnnounces, f.StillDefers}
 	n.Why, n.LastResort, n.Impaired = transport.ReasonText(f.Text), f.IsImpaired(), f.IsImpaired() || f.Cause == Impaired || f.Cause == Degraded
 	if f.Cause == "" {
 		n.Eligible, n.Capacity = f.Capacity.All, f.Capacity.Addresses
@@ -43,7 +44,7 @@ func (n nodeReport) fitness() Fitness {
 	if j := n.Fitness; j != nil {
 		return Fitness{
 			Capacity: Capacity{All: j.All, Addresses: j.Addresses}, Cause: j.Cause, Text: n.Why,
-			ServiceFaults: j.ServiceFaults, StillAnnounces: j.Announces,
+			ServiceFaults: j.ServiceFaults, StillAnnounces: j.Announces, StillDefers: j.Defers,
 		}
 	}
 	f := Fitness{Capacity: Capacity{All: n.Eligible, Addresses: n.Capacity}, Cause: n.releasedCause(), Text: n.Why}

@@ -16,6 +16,8 @@ type Fitness struct {
 	ServiceFaults int
 	// StillAnnounces means that the Cause would be Anycasts, but for the disk.
 	StillAnnounces bool
+	// StillDefers is the same for DefersToAnnouncer.
+	StillDefers bool
 }
 
 // Cause is why a node is not eligible, as far as a rule depends on that. It is empty if the capacity
@@ -62,7 +64,8 @@ type Impairment struct {
 func (f Fitness) With(i Impairment, disk error) Fitness {
 	switch {
 	case disk != nil:
-		f.Cause, f.Text, f.StillAnnounces = DiskFailed, disk.Error(), f.Announces()
+		f.StillAnnounces, f.StillDefers = f.Announces(), f.DefersToAnnouncer()
+		f.Cause, f.Text = DiskFailed, disk.Error()
 	case i.Cause != "" && !f.Capacity.IsZero():
 		f.Cause, f.Text = i.Cause, i.Text
 	}
@@ -78,7 +81,7 @@ func (f Fitness) Announces() bool { return f.Cause == Anycasts || f.StillAnnounc
 // DefersToAnnouncer reports whether the node has withdrawn its anycast addresses only because another
 // serves more of its services.
 func (f Fitness) DefersToAnnouncer() bool {
-	return f.Capacity.IsZero() && (f.Cause == Degraded || f.Cause == ServiceFailed)
+	return f.StillDefers || f.Capacity.IsZero() && (f.Cause == Degraded || f.Cause == ServiceFailed)
 }
 
 // IsImpaired reports whether the node could be elected and hold addresses, but has a fault.
