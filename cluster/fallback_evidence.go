@@ -33,8 +33,8 @@ type Fallback struct {
 	statusSet  wait.Broadcast // see SetStatus
 	log        *slog.Logger
 
-	resumes     bool                          // see PeerEvidence.Resumes
-	lastClients atomic.Pointer[state.Command] // see PrepareRestart; nil: not called
+	resumes  bool                        // see PeerEvidence.Resumes
+	nextNote atomic.Pointer[restartNote] // see PrepareRestart; nil: none is due
 }
 
 // fallbackStatusJSON is FallbackStatus on the wire.

@@ -14,8 +14,8 @@ import (
 	"pen/state"
 )
 
-// The survivor of a pair leaves a note for its next process when it stops. DESIGN.md says why that
-// may then take the addresses without waiting for half a minute.
+// A node that stops leaves a note for its next process, with the clients that it could not replicate.
+// DESIGN.md says why a pair's survivor may then take the addresses without waiting for half a minute.
 const (
 	restartName  = "restart"
 	restartMagic = "penrest1"
@@ -63,12 +63,14 @@ func decodeRestartNote(b []byte) (restartNote, error) {
 	return restartNote{time.UnixMilli(int64(binary.BigEndian.Uint64(b[len(restartMagic):]))), b[flagAt] == 1, clients}, nil
 }
 
-// PrepareRestart is for a node that has held the addresses in fallback until it was asked to stop.
-// When Run ends, it leaves the clients for ConsumeSaved of the next process, and if possible
-// lets that take the addresses sooner.
-func (f *Fallback) PrepareRestart(clients state.Command) {
-	clients.Time = f.replica.unforced().Time
-	f.lastClients.Store(&clients)
+// PrepareRestart makes Run, when it ends, leave the clients for ConsumeSaved of the next process.
+// survivor says that this node has held the addresses in fallback until it was asked to stop. If
+// possible, the next process may then take them sooner.
+func (f *Fallback) PrepareRestart(clients state.Command, survivor bool) {
+	if survivor || len(clients.Ops) > 0 {
+		clients.Time = f.replica.unforced().Time
+		f.nextNote.Store(&restartNote{unwatched: survivor, clients: clients})
+	}
 }
 
 // HasSaved reports whether ConsumeSaved would return clients.
@@ -103,13 +105,14 @@ func (n *Node) ConsumeSaved(now state.Time) state.Command {
 // leaveRestartNote is called when this process answers nothing any more. Its port was open at least
 // from opened to closed.
 func (f *Fallback) leaveRestartNote(opened, closed time.Time) {
-	clients := f.lastClients.Load()
-	if clients == nil {
+	note := f.nextNote.Load()
+	if note == nil {
 		return
 	}
 	e := f.PeerEvidence()
 	e.Silence -= time.Since(closed)
-	note := restartNote{time.Now(), state.Level(f.store.Meta.Load().Level) >= restartLevel && e.exitsUnwatched(closed.Sub(opened)), *clients}
+	note.at = time.Now()
+	note.unwatched = note.unwatched && state.Level(f.store.Meta.Load().Level) >= restartLevel && e.exitsUnwatched(closed.Sub(opened))
 	b, err := note.encode()
 	if err == nil {
 		// No sync is needed, and the disk's health would retry forever.
@@ -122,7 +125,7 @@ func (f *Fallback) leaveRestartNote(opened, closed time.Time) {
 		}
 	}
 	if err != nil {
-		f.log.Warn("the next start will wait for the other node, and lack the latest clients", "err", err)
+		f.log.Warn("the next start will lack the latest clients, and may wait for another node", "err", err)
 	}
 }
 

@@ -53,10 +53,13 @@ func TestOnlyAnUnwatchedExitShortensTheNextWait(t *testing.T) {
 					}
 				}
 				for range 2 {
-					n.Fallback.PrepareRestart(lastClients)
+					n.Fallback.PrepareRestart(lastClients, true)
 					restart(tt.resumes, lastClients)
 				}
 				restart(false, state.Command{}) // a note is used once
+				time.Sleep(tt.together + tt.alone)
+				n.Fallback.PrepareRestart(lastClients, false)
+				restart(false, lastClients)
 			})
 		})
 	}

@@ -9,8 +9,8 @@ import (
 	"pen/internal/base/wait"
 )
 
-// replicateSavedClients passes on the clients that the previous process has saved as a pair's
-// survivor, whichever node holds the addresses now.
+// replicateSavedClients passes on the clients that the previous process has saved,
+// whichever node holds the addresses now.
 func (m *member) replicateSavedClients(ctx context.Context) {
 	const interval = 10 * time.Millisecond // the other node may be serving them already
 	due := func() bool { return !m.node.HasSaved() || m.notOpenErr() == nil && !m.otherHasBacklog() }

@@ -55,9 +55,8 @@ func (m *member) shutdown(ctx context.Context) {
 	patience, cancel := context.WithTimeout(impatient, drainTimeout(m.node.View()))
 	defer cancel()
 	m.survival.BeforeStop()
-	if m.owner.Role().Fallback {
-		defer func() { m.node.Fallback.PrepareRestart(m.proxy.AffinityToSave()) }()
-	}
+	survivor := m.owner.Role().Fallback
+	defer func() { m.node.Fallback.PrepareRestart(m.proxy.AffinityToSave(), survivor) }()
 	m.owner.Resign(ctx)
 	if servesStandby(m.node.View()) {
 		m.proxy.Drain(patience)
