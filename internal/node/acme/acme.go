@@ -88,11 +88,11 @@ const (
 )
 
 // Run does the work that is due while this node leads, one job for each name at a time, until ctx
-// ends. A name and its wildcard take turns: they share a TXT record, which some hooks overwrite.
+// ends.
 func (m *Manager) Run(ctx context.Context) {
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
-	running := map[string]context.Context{} // by domainOf; each ends with its job
+	running := map[string]context.Context{} // by turnOf; each ends with its job
 	unsaved, pause := make(chan error, 1), minCommitPause
 	for ctx.Err() == nil {
 		// Before the view is taken, which then has the results of the jobs that have ended.
@@ -111,7 +111,7 @@ func (m *Manager) Run(ctx context.Context) {
 			continue
 		}
 		ctx, end := context.WithCancel(ctx)
-		running[domainOf(name)] = ctx
+		running[turnOf(v, name)] = ctx
 		jobs.Go(func() {
 			defer end()
 			if err := m.whileLeading(ctx, v.Global.ACME, job); err != nil {
@@ -167,7 +167,7 @@ func (m *Manager) nextJob(v *state.View, running map[string]context.Context, now
 	names := v.ACMENames()
 	for _, c := range v.Certificates() {
 		switch {
-		case running[domainOf(c.Name)] != nil:
+		case running[turnOf(v, c.Name)] != nil:
 		case isCleanupDue(names, c, now):
 			return c.Name, func(ctx context.Context) error { return m.cleanUp(ctx, v.Global.ACME, c) }
 		case isObsolete(v, names, c, now):
@@ -186,12 +186,12 @@ func (m *Manager) nextJob(v *state.View, running map[string]context.Context, now
 		return state.ACMEAccount, func(ctx context.Context) error { return m.createAccountKey(ctx, v) }
 	}
 	for _, name := range names {
-		if c := v.Certificate(name); running[domainOf(name)] == nil && !m.nextAttempt(v, c).After(now) {
+		if c := v.Certificate(name); running[turnOf(v, name)] == nil && !m.nextAttempt(v, c).After(now) {
 			return name, func(ctx context.Context) error { return m.attempt(ctx, v, c) }
 		}
 	}
 	for _, name := range names {
-		if c := v.Certificate(name); running[domainOf(name)] == nil && m.isInquiryDue(v, c, now) {
+		if c := v.Certificate(name); running[turnOf(v, name)] == nil && m.isInquiryDue(v, c, now) {
 			return name, func(ctx context.Context) error { return m.inquire(ctx, v, c) }
 		}
 	}

@@ -37,6 +37,15 @@ type finder interface {
 // domainOf returns the name that the CA validates, which a name shares with its wildcard.
 func domainOf(name string) string { return strings.TrimPrefix(name, "*.") }
 
+// turnOf returns what the jobs that must not overlap have in common. A name and its wildcard share a
+// TXT record. Through aliases any names can, and some hooks overwrite it.
+func turnOf(v *state.View, name string) string {
+	if s := v.Global.ACME; s.DNS.Program != "" && name != state.ACMEAccount && s.UsesDNS(name) {
+		return s.DNS.Program
+	}
+	return domainOf(name)
+}
+
 func dnsDelay(s state.ACME) time.Duration { return time.Duration(s.DNSDelay) * time.Second }
 
 // publishTimeout returns how much longer an attempt for a name may take because of DNS.

@@ -122,6 +122,20 @@ func TestATakeoverAtAnyMomentLeavesNoValueBehind(t *testing.T) {
 	}
 }
 
+func TestASlowHookServesManyNamesInTurn(t *testing.T) {
+	const names = "a.test b.test c.test d.test e.test f.test g.test h.test"
+	withZone(t, names, func(z *zone) {
+		z.fault = func(ctx context.Context, _ string) error { wait.Sleep(ctx, time.Minute); return nil }
+		z.run(20 * time.Minute)
+		for name := range strings.FieldsSeq(names) {
+			z.wantValid(name)
+		}
+		if z.wantClean(); z.most != 1 {
+			z.t.Errorf("got %d values at once, want 1", z.most)
+		}
+	})
+}
+
 func TestTheValueOfAnAbandonedOrderIsRemoved(t *testing.T) {
 	for o, text := range map[state.Option]string{state.OptACME: "", state.OptACMEAccount: "new@a.test", state.OptACMEDNSDomains: "b.test"} {
 		withZone(t, "a.test", func(z *zone) {
