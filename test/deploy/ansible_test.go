@@ -57,7 +57,11 @@ func TestAnsible(t *testing.T) {
 	}
 
 	const stored = `{"pen_stored_config": true, "pen_listen": 81, "pen_node_settings": ["access_log_format json"]}`
-	play("-e", stored, "--start-at-task", "Write the file")
+	const misplaced = `{"pen_stored_config": true, "pen_settings": ["web 8080"]}`
+	if out, err := try("-e", misplaced, "--start-at-task", "Write the services"); err == nil || strings.Contains(string(out), "Write the file") {
+		t.Errorf("got %v, want a failure before any node's file changes:\n%s", err, out)
+	}
+	play("-e", stored, "--start-at-task", "Write the services")
 	s.answers("10.0.0.10:81", "web")
 	if out := s.nodes[0].inside("penctl revisions files; penctl access_log_format"); !strings.Contains(out, "www.pem") || !strings.Contains(out, "json") {
 		t.Errorf("want the certificate in the revision, and the node's setting, got:\n%s", out)
@@ -65,8 +69,8 @@ func TestAnsible(t *testing.T) {
 	if out := play("-e", stored, "--start-at-task", "Apply the services"); strings.Contains(out, "changed=1") {
 		t.Errorf("the second apply changes something:\n%s", out)
 	}
-	if out, err := try("--start-at-task", "Apply the services"); err == nil || !strings.Contains(string(out), "Set pen_stored_config") {
-		t.Errorf("got %v, want a failure for files that the cluster ignores:\n%s", err, out)
+	if out, err := try("--start-at-task", "Apply the services"); err != nil || !strings.Contains(string(out), "Set pen_stored_config") {
+		t.Errorf("got %v, want a warning of files that the cluster ignores:\n%s", err, out)
 	}
 }
 

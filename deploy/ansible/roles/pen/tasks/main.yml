@@ -69,6 +69,21 @@
   diff: false
   notify: Reload
 
+- name: Write the services
+  ansible.builtin.template:
+    src: site.conf.j2
+    dest: /etc/pen/site.conf
+    mode: "0644"
+  when: pen_stored_config | bool
+
+# Such lines would otherwise leave pen.conf before apply refuses them.
+- name: Check that lines of the node are in pen_node_settings
+  ansible.builtin.command: pen --check --offline -F /etc/pen/site.conf
+  register: pen_checked
+  changed_when: false
+  failed_when: "'is a setting of the node' in pen_checked.stdout + pen_checked.stderr"
+  when: pen_stored_config | bool
+
 # A file with a mistake replaces none. It is checked in /etc/pen, where its relative paths start.
 - name: Write the file
   ansible.builtin.template:
@@ -98,13 +113,6 @@
   delay: 1
   changed_when: false
 
-- name: Write the services
-  ansible.builtin.template:
-    src: site.conf.j2
-    dest: /etc/pen/site.conf
-    mode: "0644"
-  when: pen_stored_config | bool
-
 # This is no handler, so that the next run repeats an apply that was refused.
 - name: Apply the services
   ansible.builtin.command: penctl /run/pen/ctl apply /etc/pen/site.conf
@@ -122,9 +130,9 @@
   when: not pen_stored_config | bool
 
 - name: Report services that have no effect
-  ansible.builtin.fail:
+  ansible.builtin.debug:
     msg: >-
-      The cluster takes its services from a revision, and ignores those in pen.conf.
+      WARNING: The cluster takes its services from a revision, and ignores those in pen.conf.
       Set pen_stored_config, or run penctl revisions drop.
   run_once: true
   when: pen_revision.rc | default(1) == 0 and pen_revision.stdout != ""
