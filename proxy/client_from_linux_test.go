@@ -85,6 +85,15 @@ var clientScenarios = []httpScenario{
 		}
 		s.want(fmt.Sprint(own[ann] != own[bob], s.Stats("").HTTP.Reused > 0), "true true")
 	}},
+	{name: "client_from: only http_reuse shares a connection after a body", run: func(s *httpRig) {
+		s.behindCDN()
+		first := s.do("PUT", "/peer", strings.NewReader("body"), "X-Forwarded-For", ann)
+		shared := s.reuse || s.protocol.grpc
+		if shared {
+			s.awaitIdle()
+		}
+		s.want(fmt.Sprint(s.getAs(ann, "/peer") == first), fmt.Sprint(shared))
+	}},
 	{name: "client_from: a connection with NTLM serves no other client", run: func(s *httpRig) {
 		s.behindCDN()
 		s.setState(s.sites[1], state.Maint)
@@ -145,6 +154,9 @@ var clientScenarios = []httpScenario{
 		for service, other := range map[string]string{"default": "login", "login": "default"} {
 			s.textIn(service, state.OptCookie, "route")
 			s.textIn(service, state.OptFollow, other)
+			for _, v := range s.sites {
+				s.apply(state.SetServer{Service: service, Index: v.index, Fields: state.FieldName, Server: state.Server{Name: v.name}})
+			}
 		}
 		for _, first := range []string{"/", "/login"} {
 			r, err := s.send("GET", first, nil)
@@ -258,4 +270,19 @@ func TestTunnelCountsForItsPeerAndEndsByItsClientsBan(t *testing.T) {
 	s.apply(banOps(ann+"/32", state.Forever)...)
 	s.holds("chat", 0)
 	open(bob, http.StatusSwitchingProtocols)
+}
+
+func TestBanDuringAnUpgradeEndsTheTunnel(t *testing.T) {
+	asked, banned := make(chan struct{}), make(chan struct{})
+	s := newWeb(t, Options{}, startServer(t, loopback, func(c duplex) {
+		close(asked)
+		<-banned
+		mirror(c)
+	}))
+	s.behindCDN()
+	io.WriteString(s.dial(), headAs(ann, "GET /up")+"Connection: upgrade\r\nUpgrade: echo\r\n\r\n")
+	<-asked
+	s.apply(banOps(ann+"/32", state.Forever)...)
+	close(banned)
+	s.holds("", 0)
 }

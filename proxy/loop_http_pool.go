@@ -136,6 +136,10 @@ func (l *loop) park(c *conn, h *httpState) bool {
 	if s.login = s.login || h.HasLogin(); h.MayHaveLeftBody() && s.http2 == nil && !s.login {
 		return false
 	}
+	// Only http_reuse says that a server reads each body that it accepts.
+	if h.isProxied() && h.RequestBodyBytes() > 0 && s.http2 == nil && !c.frontend.settings.Load().HTTP.Reuse {
+		return false
+	}
 	s.user, s.flags, s.proxied, h.server = nil, u.flags&socketFlags, h.isProxied(), nil
 	u.fd, u.tls = -1, nil
 	u.gen++

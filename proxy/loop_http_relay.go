@@ -38,6 +38,9 @@ func (l *loop) relayHTTP(c *conn) {
 	}
 	l.timeResponse(c, h)
 	switch step := h.Step(); {
+	case step == http1.Tunnel && d.is(hasPeer) && c.frontend.backend.Banned(c.client): // the sweep has spared its request
+		l.setCause(c, Banned)
+		l.abort(c)
 	case step == http1.Tunnel && d.pending == nil:
 		l.startTunnel(c, h)
 		l.relay(c)

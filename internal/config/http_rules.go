@@ -157,7 +157,7 @@ func (c *checks) getsRequests(s *state.Service) bool {
 }
 
 // sharedCookies warns about two services under one host name that would overwrite each other's
-// cookie. Two that follow each other share it.
+// cookie.
 func (c *checks) sharedCookies(entry *state.Service) {
 	owners := map[[3]string]string{} // by what tells cookies apart
 	identity := func(h *state.HTTP, host string) [3]string {
@@ -173,11 +173,17 @@ func (c *checks) sharedCookies(entry *state.Service) {
 		if _, whole := entry.Routes[host]; !whole && len(entry.Servers) > 0 && identity(&entry.HTTP, host) == key {
 			owners[key] = entry.Name // it gets the other paths
 		}
-		if other := owners[key]; other != "" && other != to.Name && (to.Follow != other || c.View.Service(other).Follow != to.Name) {
+		if other := owners[key]; other != "" && other != to.Name && !shareCookie(to, c.View.Service(other)) {
 			c.warnf(position{to.Name, "cookie", 0}, "service %s also sets the cookie %s for %s: use another name, or browsers lose their server", other, to.HTTP.Cookie, key[0])
 		}
 		owners[key] = to.Name
 	}
+}
+
+// shareCookie reports whether two services accept each other's cookies, for which servers need names.
+func shareCookie(a, b *state.Service) bool {
+	unnamed := func(v state.Server) bool { return v.Usable() && v.Name == "" }
+	return a.Follow == b.Name && b.Follow == a.Name && !slices.ContainsFunc(slices.Concat(a.Servers, b.Servers), unnamed)
 }
 
 // SetsHeader reports whether an option has a rule for the same header as rule.

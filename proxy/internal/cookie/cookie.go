@@ -44,9 +44,9 @@ func New(sv *state.Service) *Table {
 		if name := sv.Servers[i].Name; name != "" {
 			value = digest(sv.Name, name)
 			t.servers[value] = i
-		}
-		if sv.Follow != "" { // otherwise two services with one cookie would overwrite it in turn
-			t.servers[digest(sv.Follow, cmp.Or(sv.Servers[i].Name, strconv.Itoa(i)))] = i
+			if sv.Follow != "" { // otherwise two services with one cookie would overwrite it in turn
+				t.servers[digest(sv.Follow, name)] = i
+			}
 		}
 		t.fields[i] = t.prefix + value + attributes(a) + secure
 	}

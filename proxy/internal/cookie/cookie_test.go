@@ -92,7 +92,7 @@ func FuzzServer(f *testing.F) {
 func TestCookieOfTheFollowedServiceIsValid(t *testing.T) {
 	followed, login := New(shop("web1", "web2", "", "web4")), shop("web2", "web1", "")
 	login.Name, login.Follow = "login", "shop"
-	for server, want := range []int{1, 0, 2, state.None} {
+	for server, want := range []int{1, 0, state.None, state.None} {
 		if got := New(login).Server(head("Cookie: " + pair(followed, server))); got != want {
 			t.Errorf("the cookie of server %d: got %d, want %d", server, got, want)
 		}
