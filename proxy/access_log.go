@@ -105,6 +105,7 @@ const (
 	Banned                         // by the ban command
 	Misnamed                       // the header of client_from is malformed
 	RequestRate                    // the client exceeded request_rate
+	Revoked                        // by ssl_crl_file
 	ACMECrowded                    // too many concurrent ACME challenge requests
 	ACMEChallenge                  // an ACME challenge was answered
 	Redirected                     // by redirect
@@ -139,7 +140,7 @@ var causeNames = [causes]string{
 	ClientConnMax: "client_conn_max", ClientRate: "client_rate", ClientDenied: "denied", NoAbuseServer: "no_abuse_server", NoPort: "no_port", NoResources: "no_resources",
 	HandshakeFailed: "tls_handshake", HandshakeTimeout: "tls_timeout", HandshakeCrowded: "tls_crowded", NoCertificate: "tls_certificate",
 	HeaderFailed: "proxy_header", HeaderTimeout: "proxy_timeout", HeaderCrowded: "proxy_crowded",
-	NoRoute: "no_route", Misdirected: "misdirected", ServiceFull: "service_full", ACMECrowded: "acme_crowded",
+	NoRoute: "no_route", Misdirected: "misdirected", ServiceFull: "service_full", ACMECrowded: "acme_crowded", Revoked: "tls_revoked",
 	ACMEChallenge: "acme", Redirected: "redirected", Rerouted: "rerouted", Answered: "answered", BadResponse: "bad_response",
 	BadRequest: "bad_request", RequestTimeout: "http_timeout", RequestCrowded: "http_crowded",
 	NodeStandsBy: "standby", ClosedByOperator: "operator", ShutDown: "shutdown", ServerUnreachable: "server_unreachable",

@@ -1,12 +1,17 @@
 package proxy
 
 import (
+	"bufio"
+	"encoding/binary"
 	"fmt"
 	"io"
+	"math"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
 
+	"pen/proxy/internal/http2"
 	"pen/state"
 )
 
@@ -14,7 +19,7 @@ import (
 var whenOptionsApply = map[string]string{
 	eachRequest: `listen client_acl source proxy_out transparent keepalive tcp_nodelay idle_timeout
 		ssl_servers ssl_servers_ca_file ssl_servers_name redirect error_page acme_dir http_reuse http_log
-		cookie cookie_attributes respond response_timeout maintenance
+		cookie cookie_attributes respond response_timeout maintenance ssl_crl_file
 		client_from request_rate client_prefix client_exempt_acl`,
 	"at each request that needs a server": `roundrobin hash weight prio stubborn leastconn weighted_roundrobin
 		timeout blacklist tracking clients_max queue queue_timeout slow_start follow retries`,
@@ -127,6 +132,15 @@ var keptCases = []keptCase{
 		s.set(state.OptTLSSNIPath, state.Text(s.dir))
 	}, func(s *keptRig) { s.file("a.test.ca", s.otherCA()); s.reloadFiles() }},
 
+	{"ssl_crl_file", follows, (*keptRig).verifyClients, func(s *keptRig) { s.set(state.OptTLSCRLFile, s.file("crl", s.root.CRL(1, s.user))) }},
+	{"revoked with new CAs", follows, (*keptRig).verifyClients, func(s *keptRig) {
+		s.apply(setIn("a", state.OptTLSCAFile, s.file("more.pem", append(s.otherCA(), s.root.PEM()...))),
+			setIn("a", state.OptTLSCRLFile, s.file("crl", s.root.CRL(1, s.user))))
+	}},
+	{"another client is revoked", untouched, (*keptRig).verifyClients, func(s *keptRig) {
+		s.set(state.OptTLSCRLFile, s.file("crl", s.root.CRL(1, s.root.Issue("other"))))
+	}},
+
 	{"same CA in another file", untouched, (*keptRig).verifyClients, func(s *keptRig) { s.set(state.OptTLSCAFile, s.file("same.pem", s.root.PEM())) }},
 	{"renewed certificate", untouched, (*keptRig).verifyClients, func(s *keptRig) {
 		s.file("site.pem", s.root.Issue("a.test").Both())
@@ -203,8 +217,8 @@ func (c keptCase) run(s *keptRig) {
 func idleClientsReconnect(t *testing.T) {
 	s := newKeptRig(t, false)
 	s.verifyClients()
-	for _, http2 := range []bool{false, true} {
-		if got := s.newClient(http2).get(); !strings.HasPrefix(got, "200") {
+	for _, multiplexed := range []bool{false, true} {
+		if got := s.newClient(multiplexed).get(); !strings.HasPrefix(got, "200") {
 			t.Fatal(got)
 		}
 	}
@@ -256,4 +270,60 @@ func TestStaleClientCannotStayByPipelining(t *testing.T) {
 	if got := all(t, c); strings.Count(got, "HTTP/1.1 ") != 1 || !strings.Contains(got, "Connection: close") {
 		t.Errorf("got %q, want one more response, which asks for a close", got)
 	}
+}
+
+// Each response comes before the end of its request, and so cannot ask for a close.
+func TestStaleClientCannotStayByLateBodies(t *testing.T) {
+	s := newWeb(t, Options{}, startServer(t, loopback, func(c duplex) {
+		for in := bufio.NewReader(c); ; in.Discard(1) {
+			if _, err := http.ReadRequest(in); err != nil {
+				return
+			}
+			io.WriteString(c, "HTTP/1.1 204 No Content\r\n\r\n")
+		}
+	}))
+	c := s.dial()
+	in := bufio.NewReader(c)
+	for range maxLate + 2 {
+		io.WriteString(c, "POST / HTTP/1.1\r\nHost: a.test\r\nContent-Length: 1\r\n\r\n")
+		r, err := http.ReadResponse(in, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Body.Close(); r.StatusCode == http.StatusMisdirectedRequest {
+			return
+		}
+		s.set(state.OptForwarded, state.Int(int(state.ForwardedKeep)))
+		io.WriteString(c, "x")
+	}
+	t.Error("the client is still served")
+}
+
+func TestStaleClientCannotStayByIgnoringGoAway(t *testing.T) {
+	const goAway, endStream = 7, 1
+	s := newKeptRig(t, false)
+	c, stream := dial(t, s.port), uint32(1)
+	io.WriteString(c, http2.Preface+"\x00\x00\x00\x04\x00\x00\x00\x00\x00")
+	isRefused := func() bool {
+		c.Write(append(binary.BigEndian.AppendUint32([]byte{0, 0, 11, 1, 5}, stream), "\x02\x04HEAD\x86\x84\x01\x01a"...))
+		for stream += 2; ; {
+			var head [9]byte
+			if _, err := io.ReadFull(c, head[:]); err != nil {
+				t.Fatal(err)
+			}
+			payload := make([]byte, binary.BigEndian.Uint16(head[1:]))
+			io.ReadFull(c, payload)
+			if head[3] == goAway && binary.BigEndian.Uint32(payload) != math.MaxInt32 {
+				return true
+			}
+			if head[8] != 0 && head[4]&endStream != 0 {
+				return false
+			}
+		}
+	}
+	if isRefused() {
+		t.Fatal("refused before the change")
+	}
+	s.set(state.OptForwarded, state.Int(int(state.ForwardedKeep)))
+	eventually(t, "a final GOAWAY", isRefused)
 }

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"pen/proxy/internal/certs/certtest"
 	"pen/state"
@@ -109,12 +111,12 @@ func (s *keptRig) otherCA() []byte { return certtest.NewAuthority(s.t, "another 
 // keptClient keeps its connection, and makes a new one when it is asked to or finds it closed.
 type keptClient struct {
 	transport *http.Transport
+	http1     net.Conn // nil: none
 	dials     atomic.Int32
 }
 
 func (s *keptRig) newClient(http2 bool) *keptClient {
 	c := &keptClient{transport: &http.Transport{Protocols: new(http.Protocols)}}
-	c.transport.Protocols.SetHTTP1(!http2)
 	c.transport.Protocols.SetUnencryptedHTTP2(http2)
 	sessions := tls.NewLRUClientSessionCache(1)
 	c.transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
@@ -132,17 +134,48 @@ func (s *keptRig) newClient(http2 bool) *keptClient {
 		}
 		return struct{ net.Conn }{tls.Client(conn, cfg)}, nil
 	}
-	s.t.Cleanup(c.transport.CloseIdleConnections)
+	s.t.Cleanup(c.close)
 	return c
+}
+
+func (c *keptClient) close() {
+	if c.transport.CloseIdleConnections(); c.http1 != nil {
+		c.http1.Close()
+		c.http1 = nil
+	}
+}
+
+// send speaks HTTP/1 itself, because package http gives up a sound connection if the machine is busy.
+func (c *keptClient) send(request *http.Request) (r *http.Response, err error) {
+	if c.transport.Protocols.UnencryptedHTTP2() {
+		return c.transport.RoundTrip(request)
+	}
+	kept := c.http1 != nil
+	if !kept {
+		if c.http1, err = c.transport.DialContext(request.Context(), "", ""); err != nil {
+			return nil, err
+		}
+	}
+	c.http1.SetDeadline(time.Now().Add(hangs))
+	request.Write(c.http1)
+	if r, err = http.ReadResponse(bufio.NewReader(c.http1), request); err != nil {
+		if c.close(); kept {
+			return c.send(request)
+		}
+	}
+	return r, err
 }
 
 // get returns the status and the body, or "refused" for any way of turning the client away.
 func (c *keptClient) get() string {
 	request, _ := http.NewRequest(http.MethodGet, "http://a.test/admin", nil)
 	request.Header.Set("X-Forwarded-For", "192.0.2.9")
-	r, err := c.transport.RoundTrip(request)
+	r, err := c.send(request)
 	if err != nil {
 		return "refused"
+	}
+	if r.Close {
+		defer c.close()
 	}
 	defer r.Body.Close()
 	body, err := io.ReadAll(r.Body)

@@ -27,6 +27,8 @@ func (l *loop) beginClientHandshake(c *conn, store *certs.Store, addrs proxyprot
 				l.rejectHandshake(c, h.hello, err)
 			case store.IsChallenge(h.socket.conn):
 				l.closeWithCause(c, ACMEChallenge)
+			case l.isRevoked(c): // during the handshake, where no sweep finds it
+				l.rejectHandshake(c, h.hello, certs.ErrRevoked)
 			case l.moveToEntry(c):
 				c.frontend.protocolHints[expectsTLS].markValid()
 				l.serveClient(c, addrs, nil)
@@ -50,6 +52,8 @@ func (l *loop) rejectHandshake(c *conn, hello []byte, err error) {
 		sock.ResetOnClose(c.half[clientSide].fd)
 	case errors.Is(err, certs.ErrNoCertificate):
 		why = NoCertificate
+	case errors.Is(err, certs.ErrRevoked):
+		why = Revoked
 	case timedOut(err):
 		why = HandshakeTimeout
 	case hasFinalDot(hello):

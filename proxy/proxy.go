@@ -238,6 +238,7 @@ type frontend struct {
 	listeners listenerList       // none: not listening
 	stop      context.CancelFunc // nil: not started
 	unused    bool               // see state.View.IsUnusedDefault
+	enforced  *certs.Revocations // see applyClientTrust
 	countMark uint8              // the latest clientCounts.mark
 }
 

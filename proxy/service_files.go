@@ -120,6 +120,9 @@ func (p *Proxy) ReloadFiles() error {
 			}
 			t.RefreshTrust()
 			p.applyClientTrust(f)
+			if lists := t.Revocations(); lists != nil && lists.Err != nil {
+				errs = append(errs, fmt.Errorf("service %s: %w", f.name, lists.Err))
+			}
 		}
 	}
 	return errors.Join(errs...)

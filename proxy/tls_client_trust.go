@@ -28,8 +28,13 @@ func (p *Proxy) watchClientTrust(ctx context.Context, f *frontend) {
 	}
 }
 
-// applyClientTrust makes f's HTTP clients reconnect if it has read other CAs. The caller holds mu.
+// applyClientTrust makes f's HTTP clients reconnect if it has read other CAs, and enforces new
+// revocation lists. The caller holds mu.
 func (p *Proxy) applyClientTrust(f *frontend) {
+	if lists := f.tls.Load().Revocations(); lists != f.enforced {
+		f.enforced = lists
+		p.engine.closeRevoked()
+	}
 	if t, cas := *f.terms.Load(), f.tls.Load().ClientCAs(); t.auth.cas != cas {
 		t.auth.cas = cas
 		f.terms.Store(&t)

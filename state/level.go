@@ -31,7 +31,7 @@ import (
 // `respond` and $client_cert.
 // Expired clients keep their slots for View.MaxVisitLag.
 //
-// Level 7 adds on_down_after, retries, single_primary, client_from and request_rate.
+// Level 7 adds on_down_after, retries, single_primary, client_from, request_rate and ssl_crl_file.
 // It also adds wildcards, the challenge dns-01 and external account binding to ACME.
 type Level uint32
 

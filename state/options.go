@@ -50,6 +50,8 @@ const (
 	OptTLSOCSP        Option = 31
 	OptTLSSNIPath     Option = 32
 
+	OptTLSCRLFile Option = 116
+
 	OptProxyOut    Option = 33
 	OptProxyIn     Option = 34
 	OptGeoIPDB     Option = 35
@@ -237,6 +239,7 @@ var options = [...]option{
 	OptTLSVersions:    row(2, streams, enumOption("ssl_option", func(t optionTarget) *TLSVersions { return &t.TLS.Versions }, "any", "no_tlsv1.2", "no_tlsv1.3")),
 	OptTLSOCSP:        row(2, streams, textOption("ssl_ocsp_response", func(t optionTarget) *string { return &t.TLS.OCSP })),
 	OptTLSSNIPath:     row(2, streams, textOption("ssl_sni_path", func(t optionTarget) *string { return &t.TLS.SNIPath })),
+	OptTLSCRLFile:     row(7, streams, textOption("ssl_crl_file", func(t optionTarget) *string { return &t.TLS.CRLFile })),
 
 	OptProxyOut:    row(2, proxied, enumOption("proxy_out", func(t optionTarget) *ProxyHeader { return &t.ProxyOut }, "off", "v1", "v2")),
 	OptProxyIn:     row(2, proxied, listOption("proxy_in", func(t optionTarget) *List { return &t.ProxyIn })),

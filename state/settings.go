@@ -254,6 +254,7 @@ type TLS struct {
 	Key         string // of the first certificate; empty: in its file, or beside it
 	CAFile      string // CAs for verifying client certificates
 	CAPath      string // a directory of such CAs
+	CRLFile     string // their revocation lists, from level 7 on
 	Client      ClientCertificate
 	Ciphers     string // for TLS 1.2, in OpenSSL's language; empty: all that are good
 	Versions    TLSVersions

@@ -16,6 +16,7 @@ var tlsKeywords = []Keyword{
 	fileKeyword(state.OptTLSKey, "FILE", "private key in PEM for the first file of ssl_certificate"),
 	fileKeyword(state.OptTLSCAFile, "FILE", "CA certificates for verifying clients and completing the chain"),
 	fileKeyword(state.OptTLSCAPath, "DIR", "directory of CA certificates"),
+	fileKeyword(state.OptTLSCRLFile, "FILE", "lists of revoked client certificates, in PEM or DER"),
 	{
 		Name: "ssl_client_certificate", Kind: KindReplicated, PerService: true, NotOriginal: true,
 		Args: []Arg{{Name: "WHETHER", Type: TypeEnum, Among: clientCertificates}},
@@ -146,11 +147,14 @@ func tlsKeyword(s *state.Service) string {
 func (c *checks) tls(s *state.Service) {
 	t := s.TLS
 	if !t.Enabled() {
-		c.noEffect(s, "ssl_certificate", state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSClient, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN)
+		c.noEffect(s, "ssl_certificate", state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSCRLFile, state.OptTLSClient, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN)
 		return
 	}
 	if t.Certificate == "" {
 		c.noEffect(s, "ssl_certificate", state.OptTLSKey, state.OptTLSOCSP)
+	}
+	if t.Client == state.ClientCertificateOff {
+		c.noEffect(s, "ssl_client_certificate", state.OptTLSCRLFile)
 	}
 	c.acme(s)
 	at := position{s.Name, tlsKeyword(s), 0}

@@ -12,7 +12,7 @@ var extensionOptions = []state.Option{
 	state.OptProtocol, state.OptUDPDNS, state.OptConnMax, state.OptClientsMax, state.OptIdle, state.OptPendingMax, state.OptAcceptMax, state.OptBacklog,
 	state.OptKeepalive, state.OptTransparent, state.OptDummy, state.OptIdlers, state.OptSource, state.OptProxyOut, state.OptProxyIn,
 	state.OptResolve, state.OptDiscoverKeep, state.OptLeastConn, state.OptWeightedRoundRobin, state.OptFollow, state.OptSlowStart, state.OptSurvive,
-	state.OptTLSCertificate, state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSClient, state.OptTLSCiphers,
+	state.OptTLSCertificate, state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSCRLFile, state.OptTLSClient, state.OptTLSCiphers,
 	state.OptTLSVersions, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN, state.OptACME,
 	state.OptServerTLS, state.OptServerTLSCAFile, state.OptServerTLSName,
 	state.OptDirectLink, state.OptTarpit,

@@ -251,6 +251,8 @@ func (w *world) writeFixtures() {
 		pem := rig.Certificate(w.t)
 		w.put(name+".pem", pem)
 		w.put(name+".key", pem)
+		w.put("cas/"+name+".pem", pem)
+		w.put(name+".crl", rig.RevocationList(w.t, pem))
 		w.put(name+".txt", "secret\n")
 		w.put(name+".tsig", "hmac-sha256:pen:c2VjcmV0\n")
 		w.put(name+".eab", "id c2VjcmV0\n")

@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -43,4 +44,20 @@ func NewCertificate(addresses ...net.IP) (string, error) {
 	}
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})) +
 		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})), nil
+}
+
+// RevocationList makes an empty list in PEM, signed by a result of Certificate.
+func RevocationList(t testing.TB, ca string) string {
+	t.Helper()
+	pair, err := tls.X509KeyPair([]byte(ca), []byte(ca))
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair.Leaf.KeyUsage = x509.KeyUsageCRLSign // it has no restriction, but package x509 asks for this
+	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: pair.Leaf.NotAfter}
+	der, err := x509.CreateRevocationList(rand.Reader, list, pair.Leaf, pair.PrivateKey.(*ecdsa.PrivateKey))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der}))
 }

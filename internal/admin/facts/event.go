@@ -57,6 +57,7 @@ var refusalTexts = map[string]string{
 	"tls_handshake":   "the TLS handshake failed",
 	"tls_timeout":     "the TLS handshake took too long",
 	"tls_crowded":     "too many clients are in their TLS handshakes",
+	"tls_revoked":     "the certificate is revoked",
 	"tls_certificate": "there is no certificate",
 	"http_control":    "it sent binary data in place of HTTP, as TLS to a plain port does",
 	"http_version":    "it speaks neither HTTP/1.0 nor HTTP/1.1",

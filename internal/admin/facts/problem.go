@@ -66,6 +66,8 @@ const (
 	ClusterWarning Kind = "cluster_warning"
 	DiskFull       Kind = "disk"
 
+	RevocationList Kind = "revocation_list"
+
 	NoServer      Kind = "no_server"
 	ChecksIgnored Kind = "checks_ignored"
 	EmergencyOnly Kind = "emergency_only"

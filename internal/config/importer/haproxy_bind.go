@@ -186,7 +186,7 @@ const ownSocket = "pen's umask sets a socket's permissions: see UMask= in its sy
 
 // bindTreatments say what becomes of the options that need no code.
 var bindTreatments = merged(
-	protective("pen does not read revocation lists: use short-lived certificates", "crl-file"),
+	protective("add ssl_crl_file to the service; it also admits the clients of a CA whose list is missing or outdated", "crl-file"),
 	protective("clients that ask for another name get the certificate of the service", "strict-sni"),
 	protective(ownSocket, "mode", "user", "group", "uid", "gid"),
 	protective("pen listens on all interfaces of its own namespace: name an address in `listen`", "interface", "namespace"),

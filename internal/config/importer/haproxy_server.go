@@ -38,7 +38,7 @@ var serverValued = words("addr agent-addr agent-inter agent-port agent-send alpn
 
 // serverTreatments say what becomes of the options that need no code.
 var serverTreatments = merged(
-	dangerous("pen does not send servers a client certificate or read revocation lists", "crt", "crl-file"),
+	dangerous("pen does not send servers a client certificate or check theirs for revocation", "crt", "crl-file"),
 	lost("`health_host` is the name in checks", "check-sni"),
 	lost("with `http` servers get HTTP/1.1, and HTTP/2 for gRPC", "alpn", "npn"),
 	dangerous("pen has no agent checks: take a server out with `penctl server NAME disable`", "agent-check", "agent-addr", "agent-port", "agent-inter", "agent-send"),

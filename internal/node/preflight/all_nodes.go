@@ -19,7 +19,7 @@ import (
 // machineOptions are the options with values that work on one machine and not on another.
 var machineOptions = []state.Option{
 	state.OptListen, state.OptProtocol, state.OptConnMax, state.OptDirectLink, state.OptTransparent, state.OptGeoIPDB,
-	state.OptTLSCertificate, state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSSNIPath, state.OptACME, state.OptACMECAFile,
+	state.OptTLSCertificate, state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSCRLFile, state.OptTLSSNIPath, state.OptACME, state.OptACMECAFile,
 	state.OptServerTLS, state.OptServerTLSCAFile, state.OptErrorPage, state.OptHealthPasswordFile,
 	state.OptACMEDNS, state.OptACMEDNSKeyFile, state.OptACMEEABFile,
 }

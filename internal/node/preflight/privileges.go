@@ -92,6 +92,7 @@ func unreadableByServiceUser(l *config.Local, v *state.View) (all []config.Probl
 	for _, s := range v.Services {
 		addProblem(s.Name, state.OptTLSCertificate.String(), who.Denied(proxy.CertificateAndKeyFiles(s)...))
 		addProblem(s.Name, state.OptServerTLSCAFile.String(), s.ServerTLS.CAFile)
+		addProblem(s.Name, state.OptTLSCRLFile.String(), s.TLS.CRLFile)
 		addProblem(s.Name, state.OptErrorPage.String(), s.HTTP.ErrorPage)
 		if s.TLS.Key != s.TLS.Certificate {
 			addProblem(s.Name, state.OptTLSKey.String(), s.TLS.Key)

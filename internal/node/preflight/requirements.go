@@ -125,7 +125,7 @@ func unreadableCertificates(l *config.Local, who *privileges.User, s *state.Serv
 	for _, f := range []struct {
 		state.Option
 		name string
-	}{{state.OptTLSCertificate, who.Denied(proxy.CertificateAndKeyFiles(s)...)}, {state.OptTLSKey, s.TLS.Key}, {state.OptTLSCAFile, s.TLS.CAFile}} {
+	}{{state.OptTLSCertificate, who.Denied(proxy.CertificateAndKeyFiles(s)...)}, {state.OptTLSKey, s.TLS.Key}, {state.OptTLSCAFile, s.TLS.CAFile}, {state.OptTLSCRLFile, s.TLS.CRLFile}} {
 		if who.Denied(f.name) != "" {
 			err := fmt.Errorf("%v: user %s cannot read %s: a renewal takes effect only after a restart", f.Option, l.User, f.name)
 			all = append(all, config.Problem{Service: s.Name, Keyword: f.String(), Err: err, Warning: true})

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"pen/proxy"
 	"pen/state"
 )
 
@@ -37,6 +38,7 @@ func recordAmendment(last, next *state.Files, r state.Revision) {
 			if versions = append(versions, digest(old)); len(versions) > maxSuperseded {
 				versions = slices.Delete(versions, 1, 2)
 			}
+		case changed && proxy.HasCRLs(old): // see keepRevocations; daily lists would displace all edits
 		case changed && !hasKey(old), isText && !bytes.Equal(last.Texts[name], next.Texts[name]):
 			lines := lineChanges(last, next, name)
 			for _, surplus := range slices.Sorted(maps.Keys(lines))[min(len(lines), maxEditLines):] {

@@ -57,6 +57,7 @@ func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
 	if d.Statements, d.Files, err = config.ReadRevision(cmp.Or(r.Main, d.source.base.Main), d.source); err != nil {
 		return nil, err
 	}
+	d.keepRevocations(r)
 	if d.NewText = !sameText(d.Files, d.current); !d.NewText {
 		d.Files.Pages, d.Files.Passwords = d.current.Pages, d.current.Passwords
 	}

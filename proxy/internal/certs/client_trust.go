@@ -17,9 +17,10 @@ import (
 // Digest identifies a set of CAs by their contents.
 type Digest = [sha256.Size]byte
 
-// clientTrust follows the CA files of a store that verifies clients.
+// clientTrust follows the CA files and revocation lists of a store that verifies clients.
 type clientTrust struct {
-	named atomic.Pointer[Digest] // of the CA files in ssl_sni_path, which handshakes load only on demand
+	revocations atomic.Pointer[Revocations] // nil: there is no ssl_crl_file
+	named       atomic.Pointer[Digest]      // of the CA files in ssl_sni_path, which handshakes load only on demand
 
 	mu     sync.Mutex // held while the files are checked; guards stamps
 	stamps []files.Stamp
@@ -48,7 +49,8 @@ func digestOf(all [][]byte) Digest {
 	return sha256.Sum256(bytes.Join(slices.CompactFunc(all, bytes.Equal), nil))
 }
 
-// RefreshTrust reads the CAs for clients again if their files have changed. t may be nil.
+// RefreshTrust reads the CAs for clients and their revocation lists again if a file has changed, or
+// could not be opened. t may be nil.
 func (t *Store) RefreshTrust() {
 	if !t.VerifiesClients() {
 		return
@@ -56,23 +58,32 @@ func (t *Store) RefreshTrust() {
 	t.trust.mu.Lock()
 	defer t.trust.mu.Unlock()
 	named := t.namedCAFiles()
-	common := sources{fsys: t.fsys, caFile: t.set.CAFile, caPath: t.set.CAPath}
-	stamps, first := files.Stamps(append(common.files(), named...)...), t.trust.named.Load() == nil
-	if !first {
-		if files.Same(stamps, t.trust.stamps) {
-			return
-		}
+	stamps, first := files.Stamps(slices.Concat(t.commonCAs().files(), named, []string{t.set.CRLFile})...), t.trust.named.Load() == nil
+	same := files.Same(stamps, t.trust.stamps)
+	if same && !t.Revocations().isUnread() {
+		return
+	}
+	if !first && !same {
 		t.logNotReloaded(errors.Join(t.Reload()...)) // first, so that a client who reconnects meets the new CAs
 	}
 	var all [][]byte
+	var cas []caCert
 	for _, name := range named {
 		var b bundle
 		authorities, _, _ := readAuthorities(t.fsys, name) // a handshake for that name reports the error
 		b.setClientCAs(authorities)
-		all = append(all, fmt.Appendf(nil, "%q %x", filepath.Base(name), b.trust))
+		all, cas = append(all, fmt.Appendf(nil, "%q %x", filepath.Base(name), b.trust)), append(cas, authorities...)
+	}
+	if t.set.CRLFile != "" {
+		t.loadRevocations(cas)
 	}
 	t.trust.stamps = stamps
 	t.trust.named.Store(new(digestOf(all)))
+}
+
+// commonCAs returns the files of ssl_ca_file and ssl_ca_path.
+func (t *Store) commonCAs() *sources {
+	return &sources{fsys: t.fsys, caFile: t.set.CAFile, caPath: t.set.CAPath}
 }
 
 // namedCAFiles returns the CA files in ssl_sni_path.

@@ -28,7 +28,9 @@ func Inspect(sv *state.Service) (all []Fault) {
 	if !sv.TLS.Enabled() {
 		return nil
 	}
-	if err := Check(sv, nil); err != nil {
+	if err := Check(sv, nil); errors.As(err, new(crlError)) {
+		return []Fault{{Option: state.OptTLSCRLFile, Err: err}}
+	} else if err != nil {
 		return []Fault{{Option: state.OptTLSCertificate, Err: err}}
 	}
 	authorities := state.OptTLSCAFile

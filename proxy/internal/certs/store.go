@@ -56,6 +56,9 @@ func New(log *slog.Logger, sv *state.Service, keys *Tickets, previous *Store) (*
 	}
 	t.main = main
 	t.RefreshTrust()
+	if err := t.checkRevocations(previous); err != nil {
+		return nil, err
+	}
 	return t, nil
 }
 

@@ -38,6 +38,14 @@ func (t *Store) newLoadedCert(b *bundle, name string) *loadedCert {
 	case state.ClientCertificateRequired:
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
 	}
+	if t.set.CRLFile != "" {
+		cfg.VerifyConnection = func(cs tls.ConnectionState) error { // also of a resumed session
+			if t.Revocations().Revokes(cs.VerifiedChains) {
+				return ErrRevoked
+			}
+			return nil
+		}
+	}
 	// A ticket is valid only for the service, server name and client CAs that it was issued under.
 	scope := sha256.Sum256(fmt.Appendf(nil, "pen ticket %q %q %d %x", t.service, name, t.set.Client, b.trust))
 	keys := t.keys // a certificate may outlive its store

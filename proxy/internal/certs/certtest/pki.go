@@ -32,7 +32,7 @@ var serial atomic.Int64
 // NewAuthority makes a certificate authority.
 func NewAuthority(t testing.TB, name string, by *Cert) *Cert {
 	return Sign(t, &x509.Certificate{
-		Subject: pkix.Name{CommonName: name}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+		Subject: pkix.Name{CommonName: name}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}, by)
 }
 
@@ -75,6 +75,24 @@ func SignKey(t testing.TB, c *x509.Certificate, key crypto.Signer, by *Cert) *Ce
 		t.Fatal(err)
 	}
 	return &Cert{t: t, X509: parsed, key: key, by: by}
+}
+
+// CRL makes a current revocation list in PEM.
+func (i *Cert) CRL(number int64, revoked ...*Cert) []byte {
+	list := &x509.RevocationList{Number: big.NewInt(number), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
+	for _, c := range revoked {
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: c.X509.SerialNumber, RevocationTime: time.Now()})
+	}
+	return i.SignCRL(list)
+}
+
+// SignCRL makes a revocation list like that one, in PEM.
+func (i *Cert) SignCRL(list *x509.RevocationList) []byte {
+	der, err := x509.CreateRevocationList(rand.Reader, list, i.X509, i.key)
+	if err != nil {
+		i.t.Fatal(err)
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der})
 }
 
 // PEM is the certificate.
