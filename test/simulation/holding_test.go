@@ -102,7 +102,8 @@ func (p *process) mayBeReplaced() bool {
 // noteReasonsToMove is not called within a line, so a fault of all nodes begins and ends at once.
 func (s *site) noteReasonsToMove() {
 	for _, m := range s.all((*machine).runs) {
-		note(&m.flawAt, m.hasFlaw())
+		// Failed checks of the provider are excused only while the node keeps connections.
+		note(&m.flawAt, m.hasFlaw() || s.is("exec") && m.isolated && m.mayHaveGivenUp())
 		note(&m.rivalAt, m.hasRival())
 	}
 }

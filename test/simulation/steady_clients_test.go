@@ -22,7 +22,7 @@ type steadyClient struct {
 	visited    time.Time
 	knownTo    *machine  // the node of that visit; nil if it has lost its memory since
 	replicated time.Time // the last visit that has had the time to reach a quorum
-	contested  bool      // two anycast nodes have each chosen a server for it, and either may win
+	contested  bool      // two nodes that served at once have each chosen a server for it, and either may win
 }
 
 // runClients never returns. The clients come less often in a long wait, to save CPU time.
@@ -62,7 +62,8 @@ func (c *steadyClient) visit() {
 	}
 	m := nodes[int(c.addr.As4()[3])%len(nodes)]
 	p, known := m.process, c.mustBeKnownTo(m) && !c.contested
-	c.contested = s.is("anycast") && !known && c.server.IsValid() && c.replicated.Before(c.visited)
+	twoServe := s.is("anycast") || time.Since(s.splitAt) < reunion
+	c.contested = twoServe && !known && c.server.IsValid() && c.replicated.Before(c.visited)
 	got := c.openSession(m, netip.AddrPortFrom(virtual[0], stickyPort))
 	if got == nil || p.dead {
 		if !known || !m.reachesServers() { // the node may have chosen another server
