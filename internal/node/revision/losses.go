@@ -12,8 +12,8 @@ import (
 )
 
 // Losses returns a warning for each service that a change removes or renames, or that it leaves
-// without the certificate or the chain for a name. The views must have their files. Certificates that
-// are not stored are read from this machine.
+// without the certificate or the chain for a name, or without a revocation list. The views must have
+// their files. Certificates that are not stored are read from this machine.
 func Losses(before, after *state.View) (warnings []string) {
 	for _, old := range before.Services {
 		now := after.Service(old.Name)
@@ -31,7 +31,7 @@ func Losses(before, after *state.View) (warnings []string) {
 				"remembered clients are forgotten, and sticky cookies become invalid", now.Name, old.Name))
 		}
 		if old.TLS != now.TLS || old.Files != now.Files {
-			warnings = append(warnings, lostCertificates(old, now)...)
+			warnings = slices.Concat(warnings, lostCertificates(old, now), lostRevocations(old, now))
 		}
 	}
 	return warnings
