@@ -17,13 +17,20 @@ import (
 // replaced only if they change, so a request compares one pointer.
 type terms struct {
 	service *frontend
-	routes  *route.Table // see arrival.mayBypass
-	ended   bool         // new clients no longer come to this service in this process
+	routes  *route.Table     // see arrival.mayBypass
+	servers []serverEndpoint // likewise: those of the service and of its routes
+	ended   bool             // new clients no longer come to this service in this process
 
 	proxyIn state.List
 	proxies []state.ACLEntry // of that list
 	auth    authTerms
 	wire    wireTerms
+}
+
+// serverEndpoint is where a server listens.
+type serverEndpoint struct {
+	state.Address
+	port uint16
 }
 
 // authTerms say what a client has to prove.
@@ -44,13 +51,19 @@ type wireTerms struct {
 }
 
 // newTerms returns the terms of f with these settings. store and r may be nil.
-func newTerms(f *frontend, view *state.View, s *state.Settings, store *certs.Store, r *router) *terms {
+func newTerms(f *frontend, view *state.View, sv *state.Service, store *certs.Store, r *router) *terms {
+	s := &sv.Settings
 	t := &terms{
 		service: f, ended: s.Listen.Text == "", proxyIn: s.ProxyIn,
 		wire: wireTerms{protocol: s.Protocol, http: s.HTTP.Heads, dummy: s.Dummy, forwarded: s.HTTP.Forwarded, alpn: s.ALPN},
 	}
 	if r != nil {
 		t.routes = r.table
+	}
+	for _, to := range view.Reachable(sv) {
+		for i := range to.Servers {
+			t.servers = append(t.servers, serverEndpoint{to.Servers[i].Address, to.Servers[i].Port})
+		}
 	}
 	if list := view.List(s.ProxyIn); list != nil {
 		t.proxies = list.Entries
@@ -65,6 +78,10 @@ func newTerms(f *frontend, view *state.View, s *state.Settings, store *certs.Sto
 
 func (t *terms) trustsSameProxies(o *terms) bool {
 	return t.proxyIn == o.proxyIn && slices.Equal(t.proxies, o.proxies)
+}
+
+func (t *terms) leadsToSame(o *terms) bool {
+	return t.routes == o.routes && slices.Equal(t.servers, o.servers)
 }
 
 // agree reports whether a connection begins in the same way under both.
@@ -116,11 +133,11 @@ func (a *arrival) entry() *frontend {
 	return a.terms.service
 }
 
-// mayBypass reports whether a stale client could take a route that was made for clients who have
-// proved more than it has.
+// mayBypass reports whether a stale client could reach a route or a server that was added for
+// clients who have proved more than it has.
 func (a *arrival) mayBypass() bool {
 	now := a.terms.service.terms.Load()
-	return now.routes != nil && now.routes != a.terms.routes && now.auth != a.terms.auth && now.auth.client != state.ClientCertificateOff
+	return now.auth != a.terms.auth && now.auth.client != state.ClientCertificateOff && !now.leadsToSame(a.terms)
 }
 
 // maxLate allows for the steps of a login, and for requests that are routed twice.

@@ -260,6 +260,29 @@ func TestStaleClientTakesNoNewRoute(t *testing.T) {
 	}
 }
 
+func TestStaleClientReachesNoNewServer(t *testing.T) {
+	s := newKeptRig(t, false)
+	s.useTLS()
+	kept := s.newClient(false)
+	kept.get()
+	s.apply(s.serverIn("a", 0, "B"), setIn("a", state.OptTLSCAFile, s.file("ca.pem", s.otherCA())), requireCertificate)
+	if got := kept.get(); !strings.HasPrefix(got, "421") && got != "refused" {
+		t.Errorf("got %q, want a refusal", got)
+	}
+}
+
+func TestRevokedClientOfAServiceThatHasLeftItsPort(t *testing.T) {
+	s := newKeptRig(t, false)
+	s.verifyClients()
+	s.set(state.OptHTTP, state.Bool(false))
+	if got := s.newClient(false).get(); !strings.HasPrefix(got, "200") {
+		t.Fatal(got)
+	}
+	s.apply(append([]state.Op{listenIn("a", s.otherPort)}, s.service("b", s.port, "B")...)...)
+	s.set(state.OptTLSCRLFile, s.file("crl", s.root.CRL(1, s.user)))
+	eventually(t, "the client is reset", func() bool { return s.Stats("a").Refused[Revoked.String()] == 1 })
+}
+
 func TestStaleClientCannotStayByPipelining(t *testing.T) {
 	s := newKeptRig(t, false)
 	c := dial(t, s.port)

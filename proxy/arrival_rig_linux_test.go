@@ -62,7 +62,8 @@ func listenIn(service, at string) state.Op {
 // service returns the operations that make a service like "a".
 func (s *keptRig) service(name, at, server string) []state.Op {
 	return []state.Op{
-		state.AddService{Service: name}, listenIn(name, at), s.serverIn(name, 0, server),
+		state.AddService{Service: name},
+		listenIn(name, at), s.serverIn(name, 0, server),
 		setIn(name, state.OptHTTP, state.Bool(true)), setIn(name, state.OptHTTPReuse, state.Bool(s.reuse)),
 	}
 }

@@ -60,9 +60,9 @@ func (p *Proxy) buildService(view *state.View, sv *state.Service, all map[string
 		rules:     newHTTPRules(sv),
 		requests:  newRequestCounts(&sv.Settings, f.requestLimit.clients.Load()),
 	}
-	b.terms = newTerms(f, view, &sv.Settings, store, b.router)
+	b.terms = newTerms(f, view, sv, store, b.router)
 	b.terms.ended = b.terms.ended || p.handedOver
-	if old := f.terms.Load(); old != nil && old.agree(b.terms) && old.routes == b.terms.routes {
+	if old := f.terms.Load(); old != nil && old.agree(b.terms) && old.leadsToSame(b.terms) {
 		b.terms = old
 	}
 	return b, errors.Join(tlsErr, filesErr)

@@ -270,6 +270,8 @@ func (l *loop) serveClient(c *conn, e proxyproto.Addrs, early []byte) {
 		l.openSession(c, from, heads.Forwarded, e, nil)
 	case heads != nil:
 		l.awaitRequest(c, from, heads, e, early)
+	case from.arrival.stale && from.arrival.mayBypass():
+		l.flushAndClose(c, f.reject(NoRoute, c.client))
 	case f.router.Load() == nil:
 		l.selectServer(c, e, early)
 	case from.secure:

@@ -22,14 +22,20 @@ func (e *engine) closeRevoked() {
 	})
 }
 
-// isRevoked reports whether the service that has c's listener now has revoked c's certificate.
+// isRevoked reports whether c's certificate is revoked by its service, or by the one that has its
+// listener now.
 func (l *loop) isRevoked(c *conn) bool {
 	secure := c.half[clientSide].tls
 	if secure == nil {
 		return false
 	}
-	lists := l.conns.arrival(c).listener.frontend.Load().tls.Load().Revocations()
-	return lists != nil && lists.Revokes(secure.conn.ConnectionState().VerifiedChains)
+	revokedBy := func(f *frontend) bool {
+		lists := f.tls.Load().Revocations()
+		return lists != nil && lists.Revokes(secure.conn.ConnectionState().VerifiedChains)
+	}
+	a := l.conns.arrival(c)
+	owner := a.listener.frontend.Load()
+	return revokedBy(owner) || a.terms.service != owner && revokedBy(a.terms.service)
 }
 
 // RevocationFaults returns which of a service's revocation lists are outdated, and why their file could

@@ -32,7 +32,7 @@ import (
 // Expired clients keep their slots for View.MaxVisitLag.
 //
 // Level 7 adds on_down_after, retries, single_primary, client_from, request_rate and ssl_crl_file.
-// It also adds wildcards, the challenge dns-01 and external account binding to ACME.
+// It also adds $client_cert_dn, and for ACME wildcards, dns-01 and external account binding.
 type Level uint32
 
 // SetLevel raises the level; a lower one changes nothing. The proposer must make sure that all
