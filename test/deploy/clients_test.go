@@ -45,7 +45,8 @@ http {
 	apply := func(text, setting, want string) {
 		t.Helper()
 		must(t, os.WriteFile(o.nodes[0].at("etc/site.conf"), []byte(strings.ReplaceAll(text, "198.51.100.0/24", "10.0.0.100")), 0o644))
-		if out := o.nodes[0].inside("penctl apply /etc/pen/site.conf 2>&1"); strings.Contains(out, "warning: service") {
+		out := o.nodes[0].inside("penctl apply /etc/pen/site.conf 2>&1")
+		if strings.Count(out, "warning: service") > strings.Count(out, "replaces service default") {
 			t.Errorf("the example has a warning:\n%s", out)
 		}
 		for _, m := range o.nodes {
