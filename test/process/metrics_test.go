@@ -93,7 +93,7 @@ func TestMetrics(t *testing.T) {
 		if _, ok := strings.CutPrefix(name, "refused_"); ok {
 			name = "refused"
 		}
-		name = strings.Replace(name, "_ms", "_age_seconds", 1)
+		name = strings.NewReplacer("_ms", "_age_seconds", "_pause_us", "_pause_seconds").Replace(name)
 		found := false
 		for _, prefix := range []string{"pen_", "pen_service_"} {
 			found = found || m[prefix+name] != nil || m[prefix+name+"_total"] != nil
