@@ -131,12 +131,16 @@ func (f fault) checkStatus(t testing.TB, s *suite, holder *lab.Node) {
 	if f.other {
 		struck = s.others(holder)[0]
 	}
+	patience := rig.Patience
+	if f.struck == differs { // after a quick restart, gossip may bring the digest only with its next full exchange
+		patience *= 7
+	}
 	for _, n := range s.Nodes {
 		if n == struck && (f.struck == gone || f.struck == halved) {
 			continue
 		}
 		why := ""
-		if !rig.Eventually(rig.Patience, func() bool {
+		if !rig.Eventually(patience, func() bool {
 			st, err := s.status(t.Context(), n)
 			if err != nil {
 				why = err.Error()
