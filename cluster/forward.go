@@ -41,6 +41,9 @@ func (p *proposal) try(ctx context.Context) (forwardedResult, bool) {
 	case id == "":
 		p.last = ErrNoLeader
 		return r, false
+	case string(id) == c.id && p.onlyVisits && c.elector.DiskStuck(): // raft would keep them past a resignation
+		p.last = errDiskStuck
+		return r, false
 	case string(id) == c.id:
 		r = c.proposeAsLeader(ctx, p.bytes)
 	default:
