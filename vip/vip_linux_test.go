@@ -546,6 +546,8 @@ func TestFlushedRulesetIsRestored(t *testing.T) {
 	l := newLab(t)
 	a := l.host(11)
 	a.start("10.9.0.100/24", "fd00:9::100/64")
+	// Not read from the kernel: a listing beside one of the node's transactions can miss rules.
+	const want = 15
 	for _, holding := range []bool{false, true} {
 		if holding {
 			a.hold(1, time.Second)
@@ -553,7 +555,6 @@ func TestFlushedRulesetIsRestored(t *testing.T) {
 		}
 		for _, damage := range []string{"everything", "our rules", "one rule", "the elements"} {
 			c := a.nft()
-			want := ruleCount(t, c)
 			switch damage {
 			case "everything":
 				c.FlushRuleset()
@@ -585,6 +586,7 @@ func TestFlushedRulesetIsRestored(t *testing.T) {
 	a.until("held", held)
 }
 
+// ruleCount counts the fence's lasting rules. The gag's tables and the renewal chains come and go.
 func ruleCount(t *testing.T, c *nftables.Conn) int {
 	t.Helper()
 	n := 0
@@ -593,8 +595,8 @@ func ruleCount(t *testing.T, c *nftables.Conn) int {
 		return -1
 	}
 	for _, chain := range chains {
-		if strings.HasPrefix(chain.Name, renewalChain) {
-			continue // these come and go
+		if chain.Table.Name != "pen_lab" || strings.HasPrefix(chain.Name, renewalChain) {
+			continue
 		}
 		if rules, err := c.GetRules(chain.Table, chain); err == nil {
 			n += len(rules)
