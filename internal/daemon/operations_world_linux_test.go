@@ -228,7 +228,11 @@ func (p *paperAddresses) State() holder.AnnouncerState {
 // only reserves another.
 func (w *world) clusterAddr() string {
 	for {
-		addr := fmt.Sprint("127.0.0.1:", rig.NewPort(w.t)-15000)
+		port := rig.NewPort(w.t) - 15000
+		if port == config.DefaultClusterPort {
+			continue // replies leave it out
+		}
+		addr := fmt.Sprint("127.0.0.1:", port)
 		if l, err := net.Listen("tcp", addr); err == nil {
 			l.Close()
 			return addr
