@@ -42,3 +42,26 @@ func TestElectionsEndOnSlowDisks(t *testing.T) {
 		})
 	}
 }
+
+// No other node stands while one campaigns, so a lost campaign must not run to its limit.
+func TestACampaignEndsWhenItIsLost(t *testing.T) {
+	withSickDisks(t, 3, func(t *testing.T, c *testCluster, disks []sickDisk, holder int) {
+		candidate := (holder + 1) % 3
+		disks[candidate].slow(time.Second)
+		c.propose(holder, 1)
+		time.Sleep(500 * ms)
+		disks[candidate].slow(0)
+		time.Sleep(time.Second)
+		c.kill(holder)
+		c.kill((holder + 2) % 3)
+
+		core := c.nodes[candidate].Transfers.core.Load()
+		term := core.raft.CurrentTerm()
+		core.elector.StartElection()
+		await(t, "a candidacy", time.Second, func() bool { return core.raft.CurrentTerm() > term })
+		await(t, "the end of the campaign", time.Second, func() bool { return !core.elector.AnyCampaigns() })
+		if limit := core.elector.DiskDelay(); limit < 5*time.Second {
+			t.Errorf("the campaign's limit is %v, want five slow syncs", limit)
+		}
+	})
+}

@@ -187,7 +187,12 @@ func (t *Transport) TimeoutNow(id raft.ServerID, a raft.ServerAddress, q *raft.T
 
 // RequestVote implements raft.Transport. A candidate votes for itself, so the request waits until
 // this node may vote.
-func (t *Transport) RequestVote(id raft.ServerID, a raft.ServerAddress, q *raft.RequestVoteRequest, p *raft.RequestVoteResponse) error {
+func (t *Transport) RequestVote(id raft.ServerID, a raft.ServerAddress, q *raft.RequestVoteRequest, p *raft.RequestVoteResponse) (err error) {
+	defer func() {
+		if err != nil || !p.Granted {
+			t.elector.recordMissedVote(q.Term)
+		}
+	}()
 	if !t.elector.awaitVoteAllowed(t.stopped) {
 		return errVoteTooEarly
 	}

@@ -27,7 +27,8 @@ type Pace struct {
 // campaign is this node's last request for votes.
 type campaign struct {
 	term      uint64
-	since     time.Time // zero: raft has given it up
+	since     time.Time // zero: it is lost, or raft has given it up
+	missed    int       // votes that were refused, or whose request failed
 	announced bool      // OnCampaign was last called for its beginning
 	suspended bool      // raft's election timer is
 }
@@ -148,6 +149,19 @@ func (e *Elector) endCampaignBefore(term uint64) {
 	}
 }
 
+// recordMissedVote ends the campaign for term once it cannot get a majority: raft asks each voter
+// only once.
+func (e *Elector) recordMissedVote(term uint64) {
+	voters := e.countVoters()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if c := &e.campaign; c.term == term {
+		if c.missed++; voters-c.missed < Quorum(voters) {
+			c.since = time.Time{}
+		}
+	}
+}
+
 // WatchTerms returns the store to give to raft. Storing a term is the first sign of a candidacy.
 func (e *Elector) WatchTerms(s raft.StableStore) raft.StableStore { return termWatch{s, e} }
 
@@ -161,7 +175,7 @@ func (w termWatch) SetUint64(key []byte, term uint64) error {
 	e := w.elector
 	if r := e.Raft.Load(); r != nil && r.State() == raft.Candidate && term > r.CurrentTerm() {
 		e.mu.Lock()
-		e.campaign.term, e.campaign.since = term, time.Now()
+		e.campaign.term, e.campaign.since, e.campaign.missed = term, time.Now(), 0
 		e.updateCampaign(r)
 		e.mu.Unlock()
 		e.WakeLoop()
