@@ -149,8 +149,9 @@ properties: ## the property tests, with twenty times as many new cases as usual
 	dirs=$$(git grep -l pgregory.net/rapid -- '*_test.go' | sed 's,\(.*\)/.*,./\1,' | sort -u) && \
 	tests=$$(go run ./test/runner using rapid $$dirs) && RAPID_CHECKS=2000 go test -vet=off -count=1 -timeout 1h -v -run "$$tests" $$dirs
 
-e2e: peers ## the tests of clusters that have a long form, in that form (root)
-	tests=$$(go run ./test/runner using long ./test/cluster) && PEN_E2E=long go test -vet=off -count=1 -timeout 2h -v -run "$$tests" ./test/cluster
+ROUNDS ?= 20
+e2e: peers ## the tests of clusters that have a long form, in that form, with each fault ROUNDS times (root)
+	tests=$$(go run ./test/runner using long ./test/cluster) && PEN_E2E=long go test -vet=off -count=1 -timeout 2h -v -run "$$tests" ./test/cluster -rounds $(ROUNDS)
 
 GUEST ?= /opt/pen-guest
 guest: peers $(if $(DEB),,packages) ## the deb, or the file DEB, on a Debian machine in qemu, whose image is kept in GUEST (root)

@@ -180,7 +180,7 @@ func TestFaults(t *testing.T) {
 	w, err := s.Watch(clients)
 	must(t, err)
 	time.Sleep(1500 * time.Millisecond) // every client comes, and is remembered
-	for range pick(1, 20) {
+	for range pick(1, *faultRounds) {
 		if long {
 			rand.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 		}

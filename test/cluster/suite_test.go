@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"slices"
@@ -19,6 +20,8 @@ func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 
 // long is the form that takes its time.
 var long = os.Getenv("PEN_E2E") == "long"
+
+var faultRounds = flag.Int("rounds", 20, "how often the long form of TestFaults takes each fault")
 
 // pick is the one value or the other.
 func pick[T any](short, whole T) T {
