@@ -57,7 +57,7 @@ func (p *Proxy) buildService(view *state.View, sv *state.Service, all map[string
 		servers:   f.backend.Build(view, sv, p.acls),
 		protocols: new(clientProtocols(&sv.Settings, view.Level())),
 		router:    newRouter(view, sv.Routes, all, f.router.Load()),
-		rules:     newHTTPRules(sv),
+		rules:     newHTTPRules(view, sv),
 		requests:  newRequestCounts(&sv.Settings, f.requestLimit.clients.Load()),
 	}
 	b.terms = newTerms(f, view, sv, store, b.router)

@@ -27,8 +27,9 @@ type httpRules struct {
 
 var noHTTPRules httpRules
 
-func newHTTPRules(sv *state.Service) *httpRules {
-	r := httpRules{http1.NewRules(sv.Headers), cookie.New(sv), time.Duration(sv.HTTP.ResponseTimeout) * time.Millisecond}
+func newHTTPRules(view *state.View, sv *state.Service) *httpRules {
+	cookies := cookie.New(sv, view.Service(sv.Follow))
+	r := httpRules{http1.NewRules(sv.Headers), cookies, time.Duration(sv.HTTP.ResponseTimeout) * time.Millisecond}
 	if r == noHTTPRules {
 		return nil
 	}

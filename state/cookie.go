@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -95,4 +96,14 @@ func (a CookieAttributes) String() string {
 	add(a.MaxAge != 0, "Max-Age="+strconv.Itoa(a.MaxAge))
 	add(a.Secure, "Secure")
 	return strings.Join(words, " ")
+}
+
+// SharesCookie reports whether s and other, which may be nil, accept each other's cookie: they follow
+// each other, and a browser would replace the cookie of one by that of the other.
+func (s *Service) SharesCookie(other *Service) bool {
+	if other == nil || s.Follow != other.Name || other.Follow != s.Name {
+		return false
+	}
+	a, b := &s.HTTP.CookieAttributes, &other.HTTP.CookieAttributes
+	return s.HTTP.Cookie == other.HTTP.Cookie && a.Domain == b.Domain && cmp.Or(a.Path, "/") == cmp.Or(b.Path, "/")
 }

@@ -183,7 +183,7 @@ func (c *checks) sharedCookies(entry *state.Service) {
 // shareCookie reports whether two services accept each other's cookies, for which servers need names.
 func shareCookie(a, b *state.Service) bool {
 	unnamed := func(v state.Server) bool { return v.Usable() && v.Name == "" }
-	return a.Follow == b.Name && b.Follow == a.Name && !slices.ContainsFunc(slices.Concat(a.Servers, b.Servers), unnamed)
+	return a.SharesCookie(b) && !slices.ContainsFunc(slices.Concat(a.Servers, b.Servers), unnamed)
 }
 
 // SetsHeader reports whether an option has a rule for the same header as rule.

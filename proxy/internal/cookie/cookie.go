@@ -27,8 +27,8 @@ type Table struct {
 
 const secure = "; Secure"
 
-// New returns nil if the service has no cookie.
-func New(sv *state.Service) *Table {
+// New returns nil if the service has no cookie. followed is the service that it follows, or nil.
+func New(sv, followed *state.Service) *Table {
 	if sv.HTTP.Cookie == "" {
 		return nil
 	}
@@ -44,7 +44,7 @@ func New(sv *state.Service) *Table {
 		if name := sv.Servers[i].Name; name != "" {
 			value = digest(sv.Name, name)
 			t.servers[value] = i
-			if sv.Follow != "" { // otherwise two services with one cookie would overwrite it in turn
+			if sv.SharesCookie(followed) { // otherwise the two would overwrite it in turn
 				t.servers[digest(sv.Follow, name)] = i
 			}
 		}

@@ -29,7 +29,7 @@ func head(fields string) []byte { return []byte("GET / HTTP/1.1\r\n" + fields + 
 
 // Browsers keep their cookies across an upgrade, and nodes of two versions must agree.
 func TestValuesStay(t *testing.T) {
-	table := New(shop("", "web2"))
+	table := New(shop("", "web2"), nil)
 	for got, want := range map[string]string{
 		table.Field(0, false):              "route=af2976102821257b; Path=/; HttpOnly; SameSite=Lax",
 		table.Field(1, true):               "route=a23be4d85ccac1d9; Path=/; HttpOnly; SameSite=Lax; Secure",
@@ -42,9 +42,9 @@ func TestValuesStay(t *testing.T) {
 }
 
 func TestServerOfARequest(t *testing.T) {
-	before, other := New(shop("", "", "web3", "")), shop("")
+	before, other := New(shop("", "", "web3", ""), nil), shop("")
 	other.Name = "blog"
-	now := New(shop("web1", "-", "", "", "web3"))
+	now := New(shop("web1", "-", "", "", "web3"), nil)
 	for fields, want := range map[string]int{
 		"Cookie: " + pair(before, 3):                         3,
 		"cookie:a=b;" + pair(before, 3) + " ; c":             3,
@@ -52,7 +52,7 @@ func TestServerOfARequest(t *testing.T) {
 		"Cookie: " + pair(before, 0):                         0, // it has got a name
 		"Cookie: " + pair(before, 2):                         4, // its name has another number
 		"Cookie: " + pair(before, 1):                         state.None,
-		"Cookie: " + pair(New(other), 0):                     state.None,
+		"Cookie: " + pair(New(other, nil), 0):                state.None,
 		"Cookie: x" + pair(now, 2):                           state.None,
 		"Cookie: " + pair(now, 2) + "0":                      state.None,
 		"Cookie2: " + pair(now, 2):                           state.None,
@@ -73,28 +73,42 @@ func TestAttributes(t *testing.T) {
 	} {
 		sv := shop("")
 		sv.HTTP.CookieAttributes = a
-		if got := New(sv).Field(0, false); got != "route=af2976102821257b"+want {
+		if got := New(sv, nil).Field(0, false); got != "route=af2976102821257b"+want {
 			t.Errorf("%v: got %q, want the same value and %q", a, got, want)
 		}
 	}
 }
 
 func FuzzServer(f *testing.F) {
-	table := New(shop("a", "b"))
+	table := New(shop("a", "b"), nil)
 	f.Add("Cookie: a=b; " + pair(table, 1))
 	f.Fuzz(func(t *testing.T, fields string) {
-		if i := table.Server(head(fields)); i != state.None && !strings.Contains(fields, pair(table, i)) && !strings.Contains(fields, pair(New(shop("", "")), i)) {
+		if i := table.Server(head(fields)); i != state.None && !strings.Contains(fields, pair(table, i)) && !strings.Contains(fields, pair(New(shop("", ""), nil), i)) {
 			t.Errorf("%q names server %d", fields, i)
 		}
 	})
 }
 
-func TestCookieOfTheFollowedServiceIsValid(t *testing.T) {
-	followed, login := New(shop("web1", "web2", "", "web4")), shop("web2", "web1", "")
-	login.Name, login.Follow = "login", "shop"
-	for server, want := range []int{1, 0, state.None, state.None} {
-		if got := New(login).Server(head("Cookie: " + pair(followed, server))); got != want {
-			t.Errorf("the cookie of server %d: got %d, want %d", server, got, want)
+func TestOnlyASharedCookieOfTheFollowedServiceIsValid(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(followed *state.Service)
+		shared bool
+	}{
+		"same scope":   {func(s *state.Service) { s.HTTP.CookieAttributes.Path = "/" }, true},
+		"one way":      {func(s *state.Service) { s.Follow = "" }, false},
+		"other path":   {func(s *state.Service) { s.HTTP.CookieAttributes.Path = "/a" }, false},
+		"other domain": {func(s *state.Service) { s.HTTP.CookieAttributes.Domain = "a.test" }, false},
+	} {
+		followed, login := shop("web1", "web2", "", "web4"), shop("web2", "web1", "")
+		login.Name, login.Follow, followed.Follow = "login", "shop", "login"
+		tt.change(followed)
+		for server, want := range []int{1, 0, state.None, state.None} {
+			if !tt.shared {
+				want = state.None
+			}
+			if got := New(login, followed).Server(head("Cookie: " + pair(New(followed, login), server))); got != want {
+				t.Errorf("%s, the cookie of server %d: got %d, want %d", name, server, got, want)
+			}
 		}
 	}
 }
