@@ -227,12 +227,7 @@ type OpError struct {
 }
 
 // Error names the operation first.
-func (e *OpError) Error() string {
-	if _, internal := e.Op.(IfSeed); internal {
-		return e.Err.Error()
-	}
-	return fmt.Sprintf("%v: %v", e.Op, e.Err)
-}
+func (e *OpError) Error() string { return fmt.Sprintf("%v: %v", e.Op, e.Err) }
 
 // Unwrap returns the reason.
 func (e *OpError) Unwrap() error { return e.Err }

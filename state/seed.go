@@ -28,7 +28,7 @@ func (v *View) SeedSettings() (*View, error) {
 
 func (d *viewDraft) checkSeed(i IfSeed) error {
 	if i.Sum != d.view.SeedSum() {
-		return errors.New("another reload or revision came first: nothing was changed")
+		return errors.New("another file was read meanwhile")
 	}
 	return nil
 }

@@ -1,6 +1,9 @@
 package state
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 func TestACommandForAnotherSeedChangesNothing(t *testing.T) {
 	m := New()
@@ -9,8 +12,9 @@ func TestACommandForAnotherSeedChangesNothing(t *testing.T) {
 		t.Fatal(r.Err)
 	}
 	// The same file, merged on another node at the same time.
-	if r := m.Apply(merged); r.Err == nil {
-		t.Error("it was merged with a seed that is not the last one, and nobody said so")
+	const released = "if the seed is 00000000: another file was read meanwhile"
+	if r := m.Apply(merged); fmt.Sprint(r.Err) != released {
+		t.Errorf("got the error %v, want %q", r.Err, released)
 	}
 	if got := len(m.View().ACL[1].Entries); got != 1 {
 		t.Errorf("%d entries, want 1", got)

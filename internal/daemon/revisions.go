@@ -41,9 +41,12 @@ func (d *daemon) Revise(ctx context.Context, by string, r revision.Request, chec
 	for range maxMergeTries {
 		now := d.file.now()
 		reply, err := d.reviseAt(ctx, now, by, r, check, forced)
-		// After a ProposeError the new seed may be that of this very request, and a rollback means the
-		// revision that its requester saw.
-		if _, unsure := errors.AsType[*cluster.ProposeError](err); err == nil || unsure || r.Rollback || d.state.View().SeedSum() == now.View.SeedSum() {
+		// After a ProposeError the new seed may be that of this very request.
+		if _, unsure := errors.AsType[*cluster.ProposeError](err); err == nil || unsure || d.state.View().SeedSum() == now.View.SeedSum() {
+			return reply, err
+		}
+		if r.Rollback { // it means the revision that its requester saw
+			notice.Hint(ctx, "another revision was made meanwhile: see penctl revisions before you try again")
 			return reply, err
 		}
 	}
