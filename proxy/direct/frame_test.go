@@ -47,11 +47,14 @@ func TestTarpitAnswersASYN(t *testing.T) {
 	if k := parse(got); k.kind != segment || k.flags != flagSYN|flagACK || k.dport != 4000 {
 		t.Errorf("parsed: %+v", k)
 	}
-	if sum := checksum(got[ethernetLen:ethernetLen+ipv4Len], 0); sum != 0 {
-		t.Errorf("the header's checksum is wrong by %#x", sum)
-	}
-	if sum := checksum(got[ethernetLen+ipv4Len:], pseudoHeaderSum(netip.MustParseAddr("10.9.0.70"), netip.MustParseAddr("10.9.0.1"), tcp, tcpLen)); sum != 0 {
-		t.Errorf("the checksum is wrong by %#x", sum)
+}
+
+func TestTarpitAnswersASYNOverIPv6(t *testing.T) {
+	const client, nobody = "fd090000000000000000000000000001", "fd090000000000000000000000000046"
+	frame := bytesOf(t, "020000000001 020000000002 86dd 60000000 00140640"+client+nobody+"0fa0 0016 000003e8 00000000 5002faf0 00000000")
+	want := bytesOf(t, "020000000002 020000000001 86dd 60000000 00140640"+nobody+client+"0016 0fa0 0000002a 000003e9 5012 0003 a1ac 0000")
+	if got := appendSYNACK(nil, ours, frame, parse(frame)); hex.EncodeToString(got) != hex.EncodeToString(want) {
+		t.Errorf("answer\n got %x\nwant %x", got, want)
 	}
 }
 

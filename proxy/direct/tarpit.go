@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"pen/internal/base/checksum"
 )
 
 // ethernet appends an Ethernet header to b.
@@ -30,7 +32,7 @@ func appendSYNACK(b []byte, ourMAC mac, frame []byte, syn packet) []byte {
 		ip := len(b)
 		b = append(b, 0x45, 0, 0, ipv4Len+tcpLen, 0, 0, 0x40, 0, tarpitTTL, tcp, 0, 0) // do not fragment
 		b = appendAddr(appendAddr(b, syn.dst), syn.src)
-		binary.BigEndian.PutUint16(b[ip+10:], checksum(b[ip:], 0))
+		binary.BigEndian.PutUint16(b[ip+10:], checksum.Internet(b[ip:]))
 	} else {
 		b = ethernet(b, to, ourMAC, etherTypeIPv6)
 		b = append(b, 0x60, 0, 0, 0, 0, tcpLen, tcp, tarpitTTL)
@@ -44,7 +46,8 @@ func appendSYNACK(b []byte, ourMAC mac, frame []byte, syn packet) []byte {
 	b = append(b, tcpLen/4<<4, flagSYN|flagACK)
 	b = binary.BigEndian.AppendUint16(b, tarpitWindow)
 	b = append(b, 0, 0, 0, 0)
-	binary.BigEndian.PutUint16(b[head+16:], checksum(b[head:], pseudoHeaderSum(syn.dst, syn.src, tcp, tcpLen)))
+	addresses := b[head-2*syn.dst.BitLen()/8 : head] // both IP headers end with them
+	binary.BigEndian.PutUint16(b[head+16:], checksum.Internet(addresses, []byte{0, tcp, 0, tcpLen}, b[head:]))
 	return b
 }
 
@@ -62,32 +65,6 @@ func appendAddr(b []byte, a netip.Addr) []byte {
 	}
 	sixteen := a.As16()
 	return append(b, sixteen[:]...)
-}
-
-// pseudoHeaderSum is the sum of what a checksum counts beside the message.
-func pseudoHeaderSum(from, to netip.Addr, proto uint8, size int) uint32 {
-	var b [32]byte
-	return sum(appendAddr(appendAddr(b[:0], from), to)) + uint32(proto) + uint32(size)
-}
-
-func sum(b []byte) (s uint32) {
-	for len(b) >= 2 {
-		s += uint32(b[0])<<8 | uint32(b[1])
-		b = b[2:]
-	}
-	if len(b) == 1 {
-		s += uint32(b[0]) << 8
-	}
-	return s
-}
-
-// checksum is the Internet checksum (RFC 1071), for at most a few kilobytes.
-func checksum(b []byte, more uint32) uint16 {
-	s := sum(b) + more
-	for s > 0xffff {
-		s = s&0xffff + s>>16
-	}
-	return ^uint16(s)
 }
 
 // tarpit answers a SYN to an address of the tarpit.
