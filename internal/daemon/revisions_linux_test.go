@@ -9,12 +9,14 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"pen/cluster"
 	"pen/internal/admin/control"
+	"pen/internal/admin/metrics"
 	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/state"
@@ -92,6 +94,15 @@ func (w *world) restart(i int) {
 	w.await("the restart", func() bool { return w.nodes[i].Ready() == nil })
 }
 
+// revisionSamples returns the lines of the metrics pen_revision*.
+func (w *world) revisionSamples() string {
+	var set metrics.Set
+	var text strings.Builder
+	w.nodes[0].commands.CollectMetrics(w.t.Context(), &set)
+	set.WriteTo(&text)
+	return strings.Join(regexp.MustCompile(`(?m)^pen_revision.*\n`).FindAllString(text.String(), -1), "")
+}
+
 func TestRevisionsByClusterState(t *testing.T) {
 	for _, s := range situations {
 		t.Run(s.String(), func(t *testing.T) { inWorld(t, s, false, (*world).tryRevisions) })
@@ -108,6 +119,9 @@ func (w *world) tryRevisions() {
 		return
 	}
 	w.replies("facts", `"kind":"no_revision"`)
+	if got := w.revisionSamples(); got != "" {
+		w.t.Errorf("got the metrics %q, want none without a revision", got)
+	}
 	id := w.nodes[0].state.View().Service("").ID
 	w.revises("apply - check", first, "+ a.pem\n", "nothing was done")
 	w.revises("apply -", first, "+ ssl_certificate stored:a.pem\n", "revision 1\n")
@@ -117,6 +131,8 @@ func (w *world) tryRevisions() {
 	w.revises("replace -", oneFile(0, "a.pem", rig.Certificate(w.t)), "~ a.pem\n", "revision 2\n")
 	w.replies("events", ": replace made revision 2: ~ a.pem\n")
 	w.replies("facts", `"revision":{"number":2,`, `"command":"replace"`)
+	w.wantIn("metrics", w.revisionSamples(), "pen_revision 2\n", `pen_revision_info{by="`, `",command="replace"} 1`,
+		fmt.Sprintln("pen_revision_timestamp_seconds", w.nodes[0].state.View().Revision().Time.Time().Unix()))
 	if w.situation != single {
 		w.replies("cluster log 1", ": revision 2: ~ a.pem\n")
 	}
