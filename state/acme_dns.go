@@ -39,10 +39,13 @@ func ParseDNSProvider(text string) (DNSProvider, error) {
 		host, port = strings.Trim(arg, "[]"), "53"
 	}
 	number, err := strconv.ParseUint(port, 10, 16)
-	if addr, _ := netip.ParseAddr(host); err != nil || number == 0 || !addr.IsValid() && checkLabels(strings.TrimSuffix(host, ".")) != nil {
+	addr, _ := netip.ParseAddr(host)
+	isAddress := addr.IsValid() && !strings.ContainsAny(addr.Zone(), "[]")
+	if err != nil || number == 0 || !isAddress && checkLabels(strings.TrimSuffix(host, ".")) != nil {
 		return DNSProvider{}, fmt.Errorf("%q is not a name server's HOST or HOST:PORT", arg)
 	}
-	return DNSProvider{Host: host, Port: uint16(number)}, nil
+	p := DNSProvider{Host: host, Port: uint16(number)}
+	return p, checkText(p.String()) // which may be longer than text
 }
 
 // Server returns Host and Port as one address.

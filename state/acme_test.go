@@ -57,3 +57,17 @@ func TestCertificatesAreInSnapshotsAndNotInSettings(t *testing.T) {
 		t.Errorf("got the settings %v, want none", ops)
 	}
 }
+
+// Snapshots hold a provider as text.
+func FuzzParseDNSProvider(f *testing.F) {
+	for _, text := range []string{"", "exec /a b", "rfc2136 ns.test.", "rfc2136 10.0.0.1:5353", "rfc2136 ::1", "rfc2136 [fe80::1%eth0]:53", "rfc2136 a:0", "rfc2136 ."} {
+		f.Add(text)
+	}
+	f.Add("rfc2136 fe80::1%a]b") // a zone that brackets cannot enclose
+	f.Fuzz(func(t *testing.T, text string) {
+		p, err := ParseDNSProvider(text)
+		if again, _ := ParseDNSProvider(p.String()); err == nil && again != p {
+			t.Errorf("%q: got %#v, and from its text %#v", text, p, again)
+		}
+	})
+}

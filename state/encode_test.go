@@ -188,12 +188,24 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
+// fuzzedOps returns goldenOps, whose certificates replace earlier ones, and those certificates as new
+// ones. Only these are sure to reach an empty state and its snapshot.
+func fuzzedOps() []Op {
+	all := goldenOps()
+	for _, o := range all {
+		if put, ok := o.(PutCertificate); ok {
+			all = append(all, PutCertificate{Certificate: put.Certificate})
+		}
+	}
+	return all
+}
+
 func FuzzDecode(f *testing.F) {
 	for _, c := range examples() {
 		b, _ := c.Append(nil)
 		f.Add(b)
 	}
-	for _, o := range goldenOps() {
+	for _, o := range fuzzedOps() {
 		f.Add(encoded(f, Command{Ops: []Op{SetLevel{NewestLevel}, AddService{"web"}, o}}))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -234,7 +246,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(blocksOf(f, saved(f, m)), false)
 	f.Add(blocksOf(f, saved(f, New())), false)
 	f.Add(saved(f, m), true)
-	for _, o := range goldenOps() {
+	for _, o := range fuzzedOps() {
 		if m := New(); m.Apply(Command{Ops: []Op{SetLevel{NewestLevel}, AddService{"web"}, o}}).Err == nil {
 			f.Add(blocksOf(f, saved(f, m)), false)
 		}
