@@ -182,6 +182,8 @@ func (h *Handler) fileCertificate(s *facts.Service) *facts.Certificate {
 // step, then the CA's verdict or the failed request.
 func acmeFix(c *facts.Certificate) string {
 	switch {
+	case strings.HasPrefix(c.Error, "acme_dns: ask the resolver"):
+		return "check that the nodes' resolver answers for the zone"
 	case strings.HasPrefix(c.Error, "wait for DNS"), strings.HasPrefix(c.Error, "acme_dns") && strings.Contains(c.Error, " name server"):
 		return "check the zone's name servers, or set acme_dns_delay if they are slow or the nodes cannot ask them"
 	case strings.HasPrefix(c.Error, "acme_dns"):

@@ -252,6 +252,7 @@ func TestTheRemedyFitsTheFailureOfAnOrder(t *testing.T) {
 		"account: performing request: x509: certificate signed by unknown authority": "acme_ca_file",
 		"acme_dns: /hook present: the program did not end in time, and was killed":   "the program of acme_dns",
 		"acme_dns: no name server of _acme-challenge.a.test. answers: i/o timeout":   "set acme_dns_delay",
+		"acme_dns: ask the resolver for a CNAME: server misbehaving":                 "the nodes' resolver",
 		"wait for DNS: ns2.test. still lacks the new value":                          "set acme_dns_delay",
 		"challenge dns-01: unauthorized: no TXT record":                              "the zone that the CA sees",
 		"account: externalAccountRequired: no binding":                               "acme_eab_file",

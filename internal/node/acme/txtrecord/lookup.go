@@ -28,11 +28,11 @@ type Finder struct {
 }
 
 // Locate returns the name at which the record of a name belongs: the end of its chain of aliases
-// (CNAME). With resolverOnly it contacts no other server, and an alias that it cannot look up is none.
+// (CNAME). With resolverOnly it contacts no other server.
 func (f Finder) Locate(ctx context.Context, name string, resolverOnly bool) (string, error) {
 	aliasOf := f.authoritativeAlias
 	if resolverOnly {
-		aliasOf = func(ctx context.Context, name string) (string, error) { return f.cachedAlias(ctx, name), ctx.Err() }
+		aliasOf = f.cachedAlias
 	}
 	for range maxAliases + 1 {
 		target, err := aliasOf(ctx, name)
@@ -49,11 +49,17 @@ func (f Finder) Locate(ctx context.Context, name string, resolverOnly bool) (str
 	return "", fmt.Errorf("%s is in a loop or chain of more than %d CNAME records", name, maxAliases)
 }
 
-func (f Finder) cachedAlias(ctx context.Context, name string) string {
-	if target, err := f.Resolver.LookupCNAME(ctx, name); err == nil && dns.CanonicalName(target) != name {
-		return dns.CanonicalName(target)
+// cachedAlias asks the resolver for the target of a name. SERVFAIL or a timeout is an error, since the
+// name may have one. A refusal is not: that resolver will never know the zone.
+func (f Finder) cachedAlias(ctx context.Context, name string) (string, error) {
+	target, err := f.Resolver.LookupCNAME(ctx, name)
+	if failed, ok := errors.AsType[*net.DNSError](err); ok && (failed.IsTemporary || failed.IsTimeout) {
+		return "", fmt.Errorf("ask the resolver for a CNAME: %w", err)
 	}
-	return ""
+	if err != nil || dns.CanonicalName(target) == name {
+		return "", ctx.Err()
+	}
+	return dns.CanonicalName(target), nil
 }
 
 func (f Finder) authoritativeAlias(ctx context.Context, name string) (string, error) {
@@ -156,7 +162,14 @@ func (f Finder) serversAbove(ctx context.Context, name string) (servers []string
 	if failed, ok := errors.AsType[*net.DNSError](err); err != nil && (!ok || !failed.IsNotFound) {
 		return nil, err
 	}
-	if len(found) == 0 || f.cachedAlias(ctx, parent) != "" { // an alias gives the servers of its target
+	if len(found) == 0 {
+		return f.serversAbove(ctx, parent)
+	}
+	target, err := f.cachedAlias(ctx, parent)
+	if err != nil {
+		return nil, err
+	}
+	if target != "" { // an alias gives the servers of its target
 		return f.serversAbove(ctx, parent)
 	}
 	for _, ns := range found {
