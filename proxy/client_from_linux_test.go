@@ -120,6 +120,16 @@ var clientScenarios = []httpScenario{
 		s.apply(banOps("127.0.0.1/32", state.Forever)...)
 		s.want(s.getAs(bob, "/"), "error")
 	}},
+	{name: "client_from: changes of service do not use up the peer's client_rate", run: func(s *httpRig) {
+		s.behindCDN()
+		s.route("*/login", "login", s.newSite("login").address)
+		s.textIn("", state.OptClientRate, "2/86400")
+		s.textIn("login", state.OptClientRate, "2/86400")
+		for range 4 {
+			s.wantStatuses(ann, "/login", "200")
+			s.wantStatuses(bob, "/", "200")
+		}
+	}},
 	{name: "request_rate: a kept connection is limited, and goes on", run: func(s *httpRig) {
 		s.text(state.OptRequestRate, "2/86400 count")
 		s.wantStatuses("", "/", "200 200 200")

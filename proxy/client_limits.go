@@ -61,6 +61,11 @@ func (f *frontend) isExempt(client netip.Addr) bool {
 // admitClient counts a new connection of a client and returns the table that counts it. If the
 // client is banned or over a limit, it returns the cause instead.
 func (f *frontend) admitClient(client netip.Addr, now time.Time) (*clientCounts, Cause) {
+	return f.admitConn(client, true, now)
+}
+
+// admitConn is admitClient, but applies client_rate only if the connection counts as new.
+func (f *frontend) admitConn(client netip.Addr, isNew bool, now time.Time) (*clientCounts, Cause) {
 	if f.backend.Banned(client) {
 		return nil, f.reject(Banned, client)
 	}
@@ -68,7 +73,11 @@ func (f *frontend) admitClient(client netip.Addr, now time.Time) (*clientCounts,
 	if counts == nil {
 		return nil, causeUnset
 	}
-	switch counts.Admit(inet.Canonical(client), f.limitsOfClients(), now.Sub(origin)+time.Hour) {
+	limits := f.limitsOfClients()
+	if !isNew {
+		limits.Burst = 0
+	}
+	switch counts.Admit(inet.Canonical(client), limits, now.Sub(origin)+time.Hour) {
 	case clientlimit.TooMany:
 		return nil, f.overLimit(counts, client, ClientConnMax, now)
 	case clientlimit.TooFast:

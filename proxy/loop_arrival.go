@@ -11,7 +11,7 @@ import (
 // could; if not, c is closed.
 func (l *loop) moveToEntry(c *conn) bool {
 	a := l.conns.arrival(c)
-	why := l.moveTo(c, a.entry())
+	why := l.moveTo(c, a.entry(), true)
 	if why != causeUnset {
 		l.flushAndClose(c, why)
 	} else if a.stale {

@@ -76,7 +76,7 @@ func (l *loop) routeByName(c *conn, name []byte, addrs proxyproto.Addrs, early [
 	to, _, err := a.entry().serviceFor(c.client, name, nil)
 	if to == nil || err != nil || a.stale && a.mayBypass() {
 		l.flushAndClose(c, c.frontend.reject(NoRoute, c.client))
-	} else if why := l.moveTo(c, to); why != causeUnset {
+	} else if why := l.moveTo(c, to, true); why != causeUnset {
 		l.flushAndClose(c, why)
 	} else {
 		l.selectServer(c, addrs, early)

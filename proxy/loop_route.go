@@ -3,13 +3,13 @@ package proxy
 import "cmp"
 
 // moveTo moves c, which has no server, to another service. If it returns a cause, c was refused and
-// has not moved.
-func (l *loop) moveTo(c *conn, to *frontend) Cause {
+// has not moved. With asNew, c counts towards client_rate there.
+func (l *loop) moveTo(c *conn, to *frontend, asNew bool) Cause {
 	from := c.frontend
 	if to == from {
 		return causeUnset
 	}
-	counts, why := to.admitRouted(l.peerOf(c), l.now)
+	counts, why := to.admitRouted(l.peerOf(c), asNew, l.now)
 	if why != causeUnset {
 		return why
 	}
@@ -31,7 +31,7 @@ func (l *loop) routeRequest(c *conn, h *httpState, out []byte) bool {
 	case d.service != nil && h.stream != nil:
 		return l.admitStream(c, h, d.service, out)
 	case d.service != nil:
-		why := l.moveTo(c, d.service)
+		why := l.moveTo(c, d.service, !h.isProxied()) // or one client could use up its proxy's rate
 		if why != causeUnset {
 			l.refuseRequest(c, d.service, why)
 		}

@@ -193,9 +193,9 @@ func (f *frontend) countAnswer(why Cause, client netip.Addr) {
 // admitRouted takes a connection slot of f for a routed connection, and counts it towards the
 // per-client limits. If it returns a cause, nothing is taken. It never waits for a slot: the client
 // would hold one of the entry meanwhile, and so one full service would fill all others.
-func (f *frontend) admitRouted(client netip.Addr, now time.Time) (*clientCounts, Cause) {
+func (f *frontend) admitRouted(client netip.Addr, isNew bool, now time.Time) (*clientCounts, Cause) {
 	f.accepted.Add(1)
-	counts, why := f.admitClient(client, now)
+	counts, why := f.admitConn(client, isNew, now)
 	if why != causeUnset || f.tryAcquire() {
 		return counts, why
 	}
