@@ -65,12 +65,17 @@ func (s *Settings) stickiness() stickiness {
 }
 
 // KeepChosenMethods returns a copy of base with which a merge keeps the method that a command has chosen
-// for one of these services, although a change of sticky has given the file another default method.
-func KeepChosenMethods(base, want, have *View, services []string) *View {
+// for one of these services, although the file's default method has changed: with sticky, or because
+// the node has founded a cluster. Base cannot tell a standalone node's default from balance roundrobin,
+// so unstated names the services that are known to have had no such line.
+func KeepChosenMethods(base, want, have *View, services, unstated []string) *View {
 	base = base.WithFiles(nil) // which copies the services
 	for _, name := range services {
 		b, w, h := base.Service(name), want.Service(name), have.Service(name)
-		if b != nil && w != nil && h != nil && b.RoundRobin != w.RoundRobin && b.hasImpliedMethod() && w.hasImpliedMethod() && h.method() != b.method() {
+		if b == nil || w == nil || h == nil || h.method() == b.method() {
+			continue
+		}
+		if slices.Contains(unstated, name) || b.RoundRobin != w.RoundRobin && b.hasImpliedMethod() && w.hasImpliedMethod() {
 			b.Hash = w.Hash
 		}
 	}

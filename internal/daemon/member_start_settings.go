@@ -67,6 +67,9 @@ func (m *member) seedNewCluster(ctx context.Context) {
 // and waiting for all nodes would serve clients without routes, checks or TLS to servers.
 func (m *member) seedCluster(ctx context.Context) error {
 	into := m.file.now()
+	if m.node.ImportedStandalone() { // the same lines now have another default method
+		into.LastImpliedHash = m.filePlan().ImpliedHash
+	}
 	if len(m.local.Load().Anycast) > 0 && len(m.node.View().Seed) == 0 {
 		// All nodes serve from the first command on. If a second one changed the hash, those that
 		// have applied it would send a client to another server than the rest.

@@ -171,7 +171,7 @@ func (d *daemon) mergeDraft(ctx context.Context, now reload.State, draft *revisi
 		planner.AllowUnresolved = true // only its keywords count
 		planner.Resolve = func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }
 		if last, err := planner.Plan(ctx, statements); err == nil {
-			now.NewLines = reload.NewLines(last, plan)
+			now.NewLines, now.LastImpliedHash = reload.NewLines(last, plan), last.ImpliedHash
 		}
 	}
 	return now.Merge(plan)
@@ -188,6 +188,7 @@ func (d *daemon) resolveAgain(ctx context.Context, now reload.State, draft *revi
 	for _, n := range plan.Unresolved {
 		notice.Warn(ctx, "%v: %s keeps its last address: %v", n.Pos, n.Name, n.Err)
 	}
+	now.LastImpliedHash = plan.ImpliedHash
 	return now.Merge(plan)
 }
 

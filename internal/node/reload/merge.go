@@ -23,6 +23,8 @@ type State struct {
 	Raising bool
 	// NewLines are the settings that the files did not mention when they were last read, if that is known.
 	NewLines []state.Set
+	// LastImpliedHash is config.Plan.ImpliedHash of the files when they were last read, if that is known.
+	LastImpliedHash []string
 }
 
 // Merge returns the operations that merge the files and the command line into the state. A state that
@@ -56,7 +58,7 @@ func (f State) MergeAtStart(plan *config.Plan) ([]state.Op, []state.Conflict, er
 	if f.Raising { // the new default of hash is not the operator's choice of a method
 		merge = state.Overwrite
 	}
-	before = state.KeepChosenMethods(before, want, f.View, plan.ImpliedHash)
+	before = state.KeepChosenMethods(before, want, f.View, plan.ImpliedHash, f.LastImpliedHash)
 	before = state.Restate(before, want, f.View, f.NewLines)
 	ops, err := f.complete(plan, want, merge(before, want, f.View, f.UsableLevel))
 	return ops, conflicts, err
