@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -43,20 +42,6 @@ const (
 
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 
-func seeds() (all []uint64) {
-	first := *firstSeed
-	switch {
-	case first == 0 && *newSeeds == 0:
-		return fixedSeeds
-	case first == 0:
-		first = 1 + rand.Uint64N(1e9)
-	}
-	for i := range max(*newSeeds, 1) {
-		all = append(all, first+uint64(i))
-	}
-	return all
-}
-
 func TestParity(t *testing.T) {
 	rig.Slow(t)
 	tier.NeedRoot(t)
@@ -65,7 +50,7 @@ func TestParity(t *testing.T) {
 	}
 	_, err := os.Stat(streamModule)
 	tier.Need(t, err == nil, "libnginx-mod-stream")
-	r, all := &run{bin: rig.ChosenBin(t, *otherPen), total: tally{}}, seeds()
+	r, all := &run{bin: rig.ChosenBin(t, *otherPen), total: tally{}}, rig.Seeds(fixedSeeds, *firstSeed, *newSeeds)
 	// Not t.Parallel, whose limit suits tests that compute.
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, max(*width, 1))

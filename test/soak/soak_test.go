@@ -46,25 +46,11 @@ var fixedSeeds = []uint64{
 
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 
-func seeds() (all []uint64) {
-	first := *firstSeed
-	switch {
-	case first == 0 && *newSeeds == 0:
-		return fixedSeeds
-	case first == 0:
-		first = 1 + rand.Uint64N(1e9)
-	}
-	for i := range max(*newSeeds, 1) {
-		all = append(all, first+uint64(i))
-	}
-	return all
-}
-
 func TestSoak(t *testing.T) {
 	var mu sync.Mutex // guards total
 	total := map[outcome]int{}
 	t.Cleanup(func() { t.Logf("all seeds:\n%s", table(total)) })
-	for _, seed := range seeds() {
+	for _, seed := range rig.Seeds(fixedSeeds, *firstSeed, *newSeeds) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, newPlan(seed))

@@ -5,7 +5,6 @@ package clusters
 import (
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
@@ -35,20 +34,6 @@ var fixedSeeds = []uint64{
 
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 
-func seeds() (all []uint64) {
-	first := *firstSeed
-	switch {
-	case first == 0 && *newSeeds == 0:
-		return fixedSeeds
-	case first == 0:
-		first = 1 + rand.Uint64N(1e9)
-	}
-	for i := range max(*newSeeds, 1) {
-		all = append(all, first+uint64(i))
-	}
-	return all
-}
-
 func needLab(t *testing.T) {
 	rig.Long(t, rig.WatchesClients)
 	tier.NeedRoot(t)
@@ -59,7 +44,7 @@ func needLab(t *testing.T) {
 
 func TestClusters(t *testing.T) {
 	needLab(t)
-	bin, all, total := rig.ChosenBin(t, *otherPen), seeds(), tally{}
+	bin, all, total := rig.ChosenBin(t, *otherPen), rig.Seeds(fixedSeeds, *firstSeed, *newSeeds), tally{}
 	var judging sync.Mutex // guards total
 	// Not t.Parallel, whose limit suits tests that compute.
 	var playing errgroup.Group
