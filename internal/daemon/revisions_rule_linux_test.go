@@ -260,3 +260,28 @@ func TestAStartKeepsAListThatItCannotMerge(t *testing.T) {
 		}
 	})
 }
+
+func TestFoundingAClusterKeepsTheMethodOfACommand(t *testing.T) {
+	for name, applied := range map[string]string{"file": "", "same text": baseSite, "new text": baseSite + " / timeout 9"} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, single, false, func(w *world) {
+				if applied != "" {
+					w.changeOver()
+					w.revises("apply -", w.site(baseSite), "revision 1")
+				}
+				w.works("balance leastconn")
+				w.stopNode(0)
+				w.situation = quorum
+				w.writeFile()
+				w.startNode(0)
+				w.await("the cluster", func() bool { return w.nodes[0].Ready() == nil })
+				if applied != "" {
+					if reply := w.onSocket("apply -", w.site(applied)); strings.Contains(reply, "error") {
+						w.t.Fatal(reply)
+					}
+				}
+				w.replies("balance", "leastconn")
+			})
+		})
+	}
+}
