@@ -23,6 +23,15 @@ type benchmark struct {
 	DNS     bool // the settings of the DNS recipe
 	Site    bool // sticky cookies and an access log
 
+	Survive bool // pen's connections are forwarded by the kernel; the whole machine's time counts
+	Memory  bool // measures the memory for Workers clients, each time after a rest of Time
+
+	// With a Turn, latency is measured. Each proxy has turns of this length, for Time in each round.
+	Turn               time.Duration
+	Burst              *load.Shape // a slice of this work begins with each turn
+	Reload             bool        // a reload does
+	Idlers, Remembered int         // clients that are connected, and that are in the affinity table
+
 	Rounds       int
 	WarmUp, Time time.Duration // of one round
 
@@ -39,6 +48,29 @@ func (b benchmark) IsHTTP() bool { return b.Protocol != load.TCP && !b.IsUDP() &
 // IsGRPC reports whether the servers speak HTTP/2.
 func (b benchmark) IsGRPC() bool { return b.Protocol == load.GRPC }
 
+// IsWebSocket reports whether the clients upgrade their connections.
+func (b benchmark) IsWebSocket() bool { return b.Protocol == load.WebSocket }
+
+// KeepsIdlers reports whether connections must outlast the default timeouts.
+func (b benchmark) KeepsIdlers() bool { return b.Memory || b.Idlers > 0 }
+
+// roundsPerStart is 1, unless the processes take too long to prepare for each round.
+func (b benchmark) roundsPerStart() int {
+	if b.Survive || b.Remembered > 0 {
+		return b.Rounds
+	}
+	return 1
+}
+
+// timeLimit is when processes count as hanging.
+func (b benchmark) timeLimit(contenders int) time.Duration {
+	limit := b.WarmUp + b.Time + 2*patience
+	if b.Turn > 0 || b.Memory || b.Survive {
+		limit += time.Duration(contenders) * (patience + time.Duration(b.roundsPerStart())*b.Time)
+	}
+	return limit
+}
+
 // benchmarks returns all cases. The shapes make a slice last 10 to 30 ms. Shorter slices cost pen
 // more, so a changed shape makes the figures incomparable with earlier ones.
 func benchmarks() []benchmark {
@@ -49,11 +81,17 @@ func benchmarks() []benchmark {
 		handshake = load.Shape{TLS: true, Life: 1, Workers: 16, Each: 1}
 		visitors  = load.Shape{TLS: true, Browser: true, Down: 8000, Life: 20, Sources: 50_000, Rate: 20, Workers: 20}
 		queries   = load.Shape{Protocol: load.UDP, Life: 1, Sources: 1000, Workers: 24, Volleys: 1, Each: 16}
+		download  = load.Shape{Down: load.MaxBody, Workers: 8, Each: 1}
+
+		timed = load.Shape{TLS: true, Rate: 4000, Workers: 16}
+		bulk  = load.Shape{TLS: true, Down: load.MaxBody, Sources: 64, Workers: 8, Volleys: 1, Each: 2}
+		wave  = load.Shape{TLS: true, Life: 1, Sources: 64, Workers: 32, Volleys: 1, Each: 1}
 	)
+	const turn = 100 * time.Millisecond
 	all := []benchmark{
 		{Name: "trip", Shape: trip},
 		{Name: "connect", Shape: connect},
-		{Name: "down", Shape: load.Shape{Down: load.MaxBody, Workers: 8, Each: 1}, Relay: true, Peers: []string{haproxy}},
+		{Name: "down", Shape: download, Relay: true, Peers: []string{haproxy}},
 		{Name: "http"},
 		{Name: "http-new", Shape: load.Shape{Life: 1, Each: 1}},
 		{Name: "https", Shape: https},
@@ -74,6 +112,20 @@ func benchmarks() []benchmark {
 		{Name: "trip-slow", Shape: load.Shape{Protocol: load.TCP, Rate: 100}, OwnCore: true},
 		{Name: "https-slow", Shape: load.Shape{TLS: true, Rate: 100}, OwnCore: true},
 
+		{Name: "survive-trip", Shape: trip, Survive: true},
+		{Name: "survive-down", Shape: download, Survive: true, Relay: true},
+
+		{Name: "latency", Shape: timed, Turn: turn},
+		{Name: "latency-bulk", Shape: timed, Turn: turn, Burst: &bulk},
+		{Name: "latency-wave", Shape: timed, Turn: turn, Burst: &wave},
+		{Name: "latency-crowd", Shape: timed, Turn: turn, Idlers: 5000, Remembered: 1_000_000},
+		{Name: "latency-reload", Shape: timed, Turn: time.Second, Time: time.Second, Reload: true},
+
+		{Name: "memory-tcp", Memory: true, Relay: true},
+		{Name: "memory-https", Memory: true, Shape: https},
+		{Name: "memory-h2", Memory: true, Shape: load.Shape{Protocol: load.HTTP2, TLS: true}},
+		{Name: "memory-websocket", Memory: true, Shape: load.Shape{Protocol: load.WebSocket, TLS: true}},
+
 		{Name: "idle", Cluster: true, Idle: true},
 		{Name: "disk", Cluster: true, Shape: visitors},
 		{Name: "site-slow", Cluster: true, Shape: visitors, Site: true},
@@ -93,6 +145,13 @@ func (b *benchmark) setDefaults() {
 		b.OwnCore, b.Peers = true, []string{haproxy}
 		b.Rounds, b.WarmUp, b.Time = 1, 2*time.Second, 30*time.Second
 	}
+	if b.Turn > 0 {
+		b.OwnCore, b.WarmUp, b.Time = true, 20*time.Millisecond, cmp.Or(b.Time, 500*time.Millisecond)
+	}
+	if b.Memory {
+		b.OwnCore, b.Browser, b.Workers, b.Up = true, true, 500, 128<<10
+		b.Rounds, b.Time = 3, 5*time.Second
+	}
 	if b.Peers == nil {
 		b.Peers = []string{haproxy, nginx}
 	}
@@ -104,4 +163,12 @@ func (b *benchmark) setDefaults() {
 	b.Rounds = cmp.Or(b.Rounds, 8)
 	b.WarmUp = cmp.Or(b.WarmUp, 300*time.Millisecond)
 	b.Time = cmp.Or(b.Time, 1200*time.Millisecond)
+}
+
+func (b *benchmark) shrinkCrowds(factor int) {
+	b.Idlers /= factor
+	b.Remembered /= factor
+	if b.Memory {
+		b.Workers /= factor
+	}
 }

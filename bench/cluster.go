@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -46,11 +45,7 @@ func (j job) measureClusters() (r report.Round, err error) {
 	}
 	work := func(d time.Duration) (int, error) { time.Sleep(d); return 0, nil }
 	if !j.Case.Idle {
-		var addrs []netip.AddrPort
-		for _, h := range holders {
-			addrs = append(addrs, h.Listen)
-		}
-		clients, err := load.Connect(j.Case.Shape, remoteClients, addrs)
+		clients, err := load.Connect(j.Case.Shape, remoteClients, listenAddrs(holders))
 		if err != nil {
 			return r, err
 		}
@@ -75,15 +70,11 @@ func (j job) startClusters() (nodes []*instance, err error) {
 	if err := j.prepareClusters(); err != nil {
 		return nil, err
 	}
-	for i, c := range j.Contenders {
-		number := i + 1
-		var members []netip.Addr
-		for k := range clusterSize {
-			members = append(members, onBridge(10*number+1+k))
-		}
-		for _, addr := range members {
-			n := j.newInstance(c, fmt.Sprint(c.Kind, addr.As4()[3]), netip.AddrPortFrom(onBridge(10*number), 443))
-			n.Number, n.Addr, n.Members = number, addr, members
+	if err := j.startServers(); err != nil {
+		return nil, err
+	}
+	for i := range j.Contenders {
+		for _, n := range j.newCluster(i) {
 			if err := n.startNode(j.ProxyCPU); err != nil {
 				return nil, err
 			}
@@ -100,6 +91,21 @@ func (j job) startClusters() (nodes []*instance, err error) {
 	return nodes, nil
 }
 
+// newCluster returns the nodes of contender i.
+func (j job) newCluster(i int) (nodes []*instance) {
+	c, number := j.Contenders[i], i+1
+	var members []netip.Addr
+	for k := range clusterSize {
+		members = append(members, onBridge(10*number+1+k))
+	}
+	for _, addr := range members {
+		n := j.newInstance(c, fmt.Sprint(c.Kind, addr.As4()[3]), netip.AddrPortFrom(onBridge(10*number), 443))
+		n.Number, n.Addr, n.Members = number, addr, members
+		nodes = append(nodes, n)
+	}
+	return nodes
+}
+
 func (j job) prepareClusters() error {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(".", &fs); err != nil || fs.Type == unix.TMPFS_MAGIC {
@@ -112,19 +118,17 @@ func (j job) prepareClusters() error {
 	if err := os.WriteFile("cluster.key", []byte(key), 0o600); err != nil {
 		return err
 	}
-	if err := runAll(
+	return runAll(
 		"chown nobody cluster.key",
 		"ip link add br0 address 02:00:00:00:00:01 up type bridge", // or new ports would change the address
 		fmt.Sprintf("ip addr add %s/24 dev br0", bridgeAddr),
 		fmt.Sprintf("ip route add local %s/16 dev lo", remoteClients),
-	); err != nil {
-		return err
-	}
-	return j.startServers()
+	)
 }
 
-func (in *instance) startNode(cpu int) error {
-	if err := runAll(
+// createNode makes the node's directory and network.
+func (in *instance) createNode() error {
+	return runAll(
 		fmt.Sprintf("install -d -o nobody %s.d", in.ID),
 		fmt.Sprintf("ip netns add %s", in.ID),
 		fmt.Sprintf("ip link add %[1]s master br0 up type veth peer name eth0 netns %[1]s", in.ID),
@@ -132,7 +136,11 @@ func (in *instance) startNode(cpu int) error {
 		fmt.Sprintf("ip -n %s link set eth0 up", in.ID),
 		fmt.Sprintf("ip -n %s addr add %s/24 dev eth0", in.ID, in.Addr),
 		fmt.Sprintf("ip -n %s route add default via %s", in.ID, bridgeAddr),
-	); err != nil {
+	)
+}
+
+func (in *instance) startNode(cpu int) error {
+	if err := in.createNode(); err != nil {
 		return err
 	}
 	config, err := in.configure(in.Kind + "-node")
@@ -161,7 +169,7 @@ func (in *instance) startInNode(cpu int, argv ...string) error {
 var readyVoter = regexp.MustCompile(` voter .* yes `)
 
 func (in *instance) checkVoters() error {
-	text, err := output(filepath.Join(filepath.Dir(in.Path), "penctl"), in.File("d/control"), "cluster")
+	text, err := in.askPen("cluster")
 	if err == nil && len(readyVoter.FindAllString(text, -1)) != clusterSize {
 		return fmt.Errorf("the cluster of %s is incomplete:\n%s", in.ID, text)
 	}

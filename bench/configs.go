@@ -23,6 +23,7 @@ type instance struct {
 	ID      string
 	Listen  netip.AddrPort
 	Servers []netip.AddrPort
+	Reloads int // so far
 
 	Number  int          // of the cluster
 	Addr    netip.Addr   // of the node
@@ -34,6 +35,15 @@ type instance struct {
 
 func (j job) newInstance(c contender, id string, listen netip.AddrPort) *instance {
 	return &instance{benchmark: j.Case, contender: c, ID: id, Listen: listen, Servers: j.servers(), dir: j.Dir}
+}
+
+// Side returns the proxy's second service, which gets the bursts. It has a server of its own, so that
+// no timed request waits for a busy server.
+func (in *instance) Side() *instance {
+	side := *in
+	side.Listen = netip.AddrPortFrom(localhost, in.Listen.Port()+2000)
+	side.Servers = []netip.AddrPort{netip.AddrPortFrom(localhost, in.Listen.Port()+3000)}
+	return &side
 }
 
 // Groups returns the names of a cluster's groups of servers.

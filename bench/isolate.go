@@ -19,13 +19,14 @@ import (
 	"pen/bench/internal/report"
 )
 
-// The program starts itself in two roles, and passes the job in the environment.
+// The program starts itself in several roles, and passes the job in the environment.
 const (
-	roleEnv, jobEnv       = "PEN_BENCH_ROLE", "PEN_BENCH_JOB"
-	roundRole, serverRole = "round", "server"
+	roleEnv, jobEnv          = "PEN_BENCH_ROLE", "PEN_BENCH_JOB"
+	roundRole, serverRole    = "round", "server"
+	neighbourRole, awakeRole = "neighbour", "awake"
 )
 
-// A job is one round of a case.
+// A job is the rounds of a case that share their processes; mostly one.
 type job struct {
 	Case              benchmark
 	Contenders        []contender
@@ -34,9 +35,9 @@ type job struct {
 	ProxyCPU, LoadCPU int
 }
 
-// isolatedRound runs a round as the first process of new namespaces. When that process ends, for
-// whatever reason, the kernel removes all programs and interfaces of the round.
-func isolatedRound(ctx context.Context, b benchmark, contenders []contender) (r report.Round, err error) {
+// isolatedRounds runs a job as the first process of new namespaces. When that process ends, for
+// whatever reason, the kernel removes all programs and interfaces of the job.
+func isolatedRounds(ctx context.Context, b benchmark, contenders []contender) (r []report.Round, err error) {
 	dir, err := os.MkdirTemp("/var/tmp", "pen-bench-") // /tmp is often in memory
 	if err != nil {
 		return r, err
@@ -57,7 +58,7 @@ func isolatedRound(ctx context.Context, b benchmark, contenders []contender) (r 
 	if b.OwnCore {
 		policy = "--other"
 	}
-	ctx, cancel := context.WithTimeout(ctx, b.WarmUp+b.Time+2*patience)
+	ctx, cancel := context.WithTimeout(ctx, b.timeLimit(len(contenders)))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "taskset", "-c", strconv.Itoa(j.LoadCPU), "chrt", policy, "0", j.Self)
 	var complaint strings.Builder

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Command bench compares the CPU time of pen with that of other proxies, and writes
+// Command bench compares the CPU time, latency and memory of pen and other proxies, and writes
 // docs/benchmarks.md. README.md describes the method. It needs root and two CPUs.
 package main
 
@@ -17,6 +17,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"pen/bench/internal/cli"
@@ -54,6 +55,7 @@ func parseOptions(args []string, stderr io.Writer) (o options, err error) {
 	pattern := flags.String("run", ".*", "only the cases whose whole names match this `regexp`: "+strings.Join(names, " "))
 	rounds := flags.Uint("rounds", 0, "the number of rounds, instead of each case's own")
 	duration := flags.Duration("time", 0, "the length of a round, instead of each case's own")
+	few := flags.Bool("few", false, "use a hundredth of the idle and remembered clients, to try a case out")
 	if err := cli.Parse(flags, args); err != nil {
 		return o, err
 	}
@@ -67,6 +69,9 @@ func parseOptions(args []string, stderr io.Writer) (o options, err error) {
 	for _, b := range benchmarks() {
 		if selected.MatchString(b.Name) {
 			b.Rounds, b.Time = cmp.Or(int(*rounds), b.Rounds), cmp.Or(*duration, b.Time)
+			if *few {
+				b.shrinkCrowds(100)
+			}
 			o.cases = append(o.cases, b)
 		}
 	}
@@ -154,14 +159,32 @@ func (o options) runRounds(ctx context.Context, b benchmark, r *report.Result) e
 		r.Contenders = append(r.Contenders, c.Contender)
 	}
 	for len(r.Rounds) < b.Rounds {
-		switch round, err := isolatedRound(ctx, b, contenders); {
-		case err == nil:
-			r.Rounds = append(r.Rounds, round)
-		case r.Repeated == "":
+		jobs := 1
+		if b.Memory { // its rounds mostly wait, and do not disturb each other
+			jobs = min(b.Rounds-len(r.Rounds), maxJobs)
+		}
+		rounds, err := runJobs(ctx, jobs, b, contenders)
+		r.Rounds = append(r.Rounds, rounds...)
+		if err != nil {
+			if r.Repeated != "" {
+				return err
+			}
 			r.Repeated = err.Error()
-		default:
-			return err
 		}
 	}
 	return nil
+}
+
+// maxJobs is how many jobs run at once at most.
+const maxJobs = 4
+
+// runJobs runs n jobs at once, and returns the rounds of those that succeed.
+func runJobs(ctx context.Context, n int, b benchmark, contenders []contender) ([]report.Round, error) {
+	rounds, errs := make([][]report.Round, n), make([]error, n)
+	var all sync.WaitGroup
+	for i := range n {
+		all.Go(func() { rounds[i], errs[i] = isolatedRounds(ctx, b, contenders) })
+	}
+	all.Wait()
+	return slices.Concat(rounds...), errors.Join(errs...)
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,7 +40,7 @@ func TestRealProxies(t *testing.T) {
 		t.Skipf("cannot mount /proc in a new namespace: %v", err)
 	}
 	dir := t.TempDir()
-	if err := run(t.Context(), []string{"-bin", rig.Bin(t), "-results", dir, "-run=http", "-rounds=1", "-time=1ms"}, t.Output(), t.Output()); err != nil {
+	if err := run(t.Context(), []string{"-bin", rig.Bin(t), "-results", dir, "-run=http|latency-crowd|memory-websocket", "-few", "-rounds=1", "-time=1ms"}, t.Output(), t.Output()); err != nil {
 		t.Fatal(err)
 	}
 	round := report.Store(dir).Load("http").Rounds[0]
@@ -50,6 +51,12 @@ func TestRealProxies(t *testing.T) {
 		if u.CPU <= 0 || u.Resident <= 0 {
 			t.Errorf("contender %d: got %+v, want CPU time and memory", i, u)
 		}
+	}
+	if got := report.Store(dir).Load("latency-crowd").Rounds[0].Latency; len(got) != 4 || slices.Contains(got, report.Latency{}) {
+		t.Errorf("got %v, want the percentiles of four contenders", got)
+	}
+	if got := report.Store(dir).Load("memory-websocket").Rounds[0]; len(got.Memory) != 4 || got.Operations != 5 {
+		t.Errorf("got %+v, want the memory of four contenders for five clients", got)
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -43,6 +45,22 @@ func output(argv ...string) (string, error) {
 		return "", fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, text)
 	}
 	return string(text), nil
+}
+
+func (in *instance) askPen(command string) (string, error) {
+	return output(filepath.Join(filepath.Dir(in.Path), "penctl"), in.File("d/control"), command)
+}
+
+// awaitCounter waits until one of pen's counters has a value.
+func (in *instance) awaitCounter(name string, want int) error {
+	line := regexp.MustCompile(fmt.Sprintf(`(?m)^%s +%d$`, name, want))
+	return retry(func() error {
+		text, err := in.askPen("counters")
+		if err == nil && !line.MatchString(text) {
+			return fmt.Errorf("%s of %s is not %d:\n%s", name, in.ID, want, text)
+		}
+		return err
+	})
 }
 
 // runAll runs command lines, whose arguments contain no blanks, until one fails.

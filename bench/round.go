@@ -29,8 +29,13 @@ func runChild(role string) error {
 		return fmt.Errorf("%s: %w", jobEnv, err)
 	}
 	debug.SetGCPercent(400) // leaves more of the round to the proxies
-	if role == serverRole {
+	switch role {
+	case serverRole:
 		return j.serve()
+	case neighbourRole:
+		return j.runNeighbour(os.Args[1])
+	case awakeRole:
+		stayAwake()
 	}
 	if err := prepareNamespaces(); err != nil {
 		return err
@@ -38,21 +43,45 @@ func runChild(role string) error {
 	if err := writeCertificate("site.pem", j.Case.RSA); err != nil {
 		return err
 	}
-	measure := j.measureProxies
-	if j.Case.Cluster {
-		measure = j.measureClusters
-	}
-	r, err := measure()
+	rounds, err := j.measure()
 	if err != nil {
 		return err
 	}
-	return json.NewEncoder(os.Stdout).Encode(r)
+	return json.NewEncoder(os.Stdout).Encode(rounds)
+}
+
+func (j job) measure() ([]report.Round, error) {
+	switch b := j.Case; {
+	case b.Turn > 0:
+		return j.measureLatency()
+	case b.Survive:
+		return j.measureSurvive()
+	case b.Memory:
+		return j.eachRound(j.measureMemory)
+	case b.Cluster:
+		return j.eachRound(j.measureClusters)
+	default:
+		return j.eachRound(j.measureProxies)
+	}
+}
+
+func (j job) eachRound(measure func() (report.Round, error)) (rounds []report.Round, err error) {
+	rounds = make([]report.Round, j.Case.roundsPerStart())
+	for i := range rounds {
+		if rounds[i], err = measure(); err != nil {
+			return nil, err
+		}
+	}
+	return rounds, nil
 }
 
 func (j job) servers() []netip.AddrPort {
 	addr := localhost
-	if j.Case.Cluster {
+	switch {
+	case j.Case.Cluster:
 		addr = bridgeAddr
+	case j.Case.Survive:
+		addr = bridgeAddr.Next()
 	}
 	return []netip.AddrPort{netip.AddrPortFrom(addr, 9000), netip.AddrPortFrom(addr, 9001)}
 }
@@ -72,9 +101,9 @@ func (j job) startServers() error {
 	return awaitListeners(j.servers())
 }
 
-func awaitListeners(addrs []netip.AddrPort) error {
+func awaitListeners(addrs []netip.AddrPort, ssOptions ...string) error {
 	return retry(func() error {
-		sockets, err := output("ss", "-Hlntu")
+		sockets, err := output(append([]string{"ss", "-Hlntu"}, ssOptions...)...)
 		for _, at := range addrs {
 			if !strings.Contains(sockets, at.String()+" ") {
 				err = errors.Join(err, fmt.Errorf("nothing listens at %s", at))
@@ -84,31 +113,50 @@ func awaitListeners(addrs []netip.AddrPort) error {
 	})
 }
 
-// measureProxies is a round with one process of each contender. Their ports and the order in which
-// they start are random, so that neither favours a contender.
-func (j job) measureProxies() (r report.Round, err error) {
+// startProxies starts the servers, and one process of each contender. Their ports and the order in
+// which they start are random, so that neither favours a contender.
+func (j job) startProxies() ([]*instance, error) {
 	if err := j.startServers(); err != nil {
-		return r, err
+		return nil, err
 	}
-	n, ports := len(j.Contenders), rand.Perm(900)
-	proxies, addrs := make([]*instance, n), make([]netip.AddrPort, n)
-	for _, i := range rand.Perm(n) {
+	proxies, ports := make([]*instance, len(j.Contenders)), rand.Perm(900)
+	for _, i := range rand.Perm(len(proxies)) {
 		c, port := j.Contenders[i], uint16(8000+ports[i])
-		addrs[i] = netip.AddrPortFrom(localhost, port)
-		in := j.newInstance(c, fmt.Sprint(c.Kind, "-", c.Version, "-", port), addrs[i])
-		config, err := in.configure(c.Kind)
-		if err != nil {
-			return r, err
+		proxies[i] = j.newInstance(c, fmt.Sprint(c.Kind, "-", c.Version, "-", port), netip.AddrPortFrom(localhost, port))
+		if err := proxies[i].startProxy(j.ProxyCPU); err != nil {
+			return nil, err
 		}
-		if err := in.start(j.ProxyCPU, c.command(config)...); err != nil {
-			return r, err
-		}
-		proxies[i] = in
 	}
-	if err := awaitListeners(addrs); err != nil {
+	return proxies, awaitListeners(listenAddrs(proxies))
+}
+
+func (in *instance) startProxy(cpu int) error {
+	if in.Remembered > 0 {
+		if err := runAll("install -d -o nobody " + in.File("d")); err != nil {
+			return err
+		}
+	}
+	config, err := in.configure(in.Kind)
+	if err != nil {
+		return err
+	}
+	return in.start(cpu, in.command(config)...)
+}
+
+func listenAddrs(instances []*instance) (addrs []netip.AddrPort) {
+	for _, in := range instances {
+		addrs = append(addrs, in.Listen)
+	}
+	return addrs
+}
+
+// measureProxies is a round that compares the CPU time of single proxies.
+func (j job) measureProxies() (r report.Round, err error) {
+	proxies, err := j.startProxies()
+	if err != nil {
 		return r, err
 	}
-	clients, err := load.Connect(j.Case.Shape, localClients, addrs)
+	clients, err := load.Connect(j.Case.Shape, localClients, listenAddrs(proxies))
 	if err != nil {
 		return r, err
 	}

@@ -30,6 +30,7 @@ const (
 var browserPaths = []string{"/shop/list", "/api/cart", "/static/css", "/static/img"}
 
 func (t *target) dial() (net.Conn, error) {
+	t.dialed.Add(1)
 	i, network := rand.N(t.Sources), t.network.As4()
 	source := net.IPv4(network[0], network[1], byte(i/250), byte(1+i%250))
 	if t.Protocol == UDP {
@@ -57,15 +58,32 @@ func newClient(t *target) *client {
 	return &client{target: t, reader: bufio.NewReader(nil), age: rand.N(max(t.Life, 1))}
 }
 
+func (c *client) connect() (err error) {
+	if c.conn, err = c.dial(); err != nil {
+		return err
+	}
+	if c.TLS {
+		c.conn = tls.Client(c.conn, tlsConfig())
+	}
+	c.reader.Reset(c.conn)
+	if c.Protocol == WebSocket {
+		return c.upgrade()
+	}
+	return nil
+}
+
+func (c *client) close() {
+	if c.conn != nil {
+		c.conn.Close()
+	}
+	c.conn, c.age, c.cookies = nil, 0, ""
+}
+
 func (c *client) operate() (err error) {
 	if c.conn == nil {
-		if c.conn, err = c.dial(); err != nil {
+		if err := c.connect(); err != nil {
 			return err
 		}
-		if c.TLS {
-			c.conn = tls.Client(c.conn, tlsConfig())
-		}
-		c.reader.Reset(c.conn)
 	}
 	switch c.Protocol {
 	case TCP:
@@ -81,8 +99,7 @@ func (c *client) operate() (err error) {
 		err = nil
 	}
 	if c.age++; c.age == c.Life || lost { // a late reply must not answer the next query
-		c.conn.Close()
-		c.conn, c.age, c.cookies = nil, 0, ""
+		c.close()
 	}
 	return err
 }
@@ -144,6 +161,9 @@ func (c *client) request() error {
 	}
 	if m.cookie != "" {
 		c.cookies += "; " + m.cookie
+	}
+	if m.last {
+		c.close()
 	}
 	return nil
 }

@@ -43,8 +43,13 @@ func (c *http2Client) operate() error {
 	if c.Protocol == GRPC {
 		return c.request(http.MethodPost, "/app.Echo/Say", grpcMessage, len(grpcMessage))
 	}
+	if c.Up > 0 {
+		return c.request(http.MethodPost, fmt.Sprint("/", c.Down), filler[:c.Up], c.Down)
+	}
 	return c.request(http.MethodGet, fmt.Sprint("/", c.Down), nil, c.Down)
 }
+
+func (c *http2Client) close() { c.transport.CloseIdleConnections() }
 
 func (c *http2Client) request(method, path string, body []byte, wantSize int) error {
 	req, err := http.NewRequest(method, "https://"+host+path, bytes.NewReader(body))

@@ -1,4 +1,4 @@
-// Package load has the clients and servers of the CPU benchmarks. It gives several proxies equal
+// Package load has the clients and servers of the benchmarks. It gives several proxies equal
 // work, and checks every answer. The caller reads the clocks.
 package load
 
@@ -18,11 +18,12 @@ type Protocol int
 
 // An operation is one request and its response.
 const (
-	HTTP  Protocol = iota // HTTP/1.1
-	HTTP2                 // over TLS; the servers speak HTTP/1.1
-	GRPC                  // unary calls over TLS; the servers speak HTTP/2 without TLS
-	TCP                   // 64 bytes each way
-	UDP                   // a DNS query
+	HTTP      Protocol = iota // HTTP/1.1
+	HTTP2                     // over TLS; the servers speak HTTP/1.1
+	GRPC                      // unary calls over TLS; the servers speak HTTP/2 without TLS
+	TCP                       // 64 bytes each way
+	UDP                       // a DNS query
+	WebSocket                 // as HTTP, but after an upgrade
 )
 
 // Shape describes the work for one proxy.
@@ -56,12 +57,14 @@ type target struct {
 	network netip.Addr
 	workers []worker
 	lost    atomic.Int64 // datagrams
+	dialed  atomic.Int64 // connections
 }
 
 // Clients are the clients of all proxies. Their connections last as long as the process.
 type Clients struct {
 	shape   Shape
 	targets []*target
+	took    []time.Duration // by target
 }
 
 // Connect makes each worker's first operation. Source addresses are from the /16 at network.
@@ -121,12 +124,18 @@ func (c *Clients) Run(d time.Duration) (operations int, err error) {
 	return operations, nil
 }
 
+// Took returns how long each proxy's slices have lasted in the last Run.
+func (c *Clients) Took() []time.Duration { return c.took }
+
 func (c *Clients) runSlices(d time.Duration) (operations int, err error) {
+	c.took = make([]time.Duration, len(c.targets))
 	for start := time.Now(); operations == 0 || time.Since(start) < d; {
 		for _, i := range rand.Perm(len(c.targets)) {
+			began := time.Now()
 			if err := c.targets[i].slice(); err != nil {
 				return 0, err
 			}
+			c.took[i] += time.Since(began)
 		}
 		operations += c.shape.Volleys * c.shape.Workers * c.shape.Each
 	}

@@ -1,11 +1,13 @@
 package load
 
 import (
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -68,6 +70,41 @@ func TestWrongAnswersAreErrors(t *testing.T) {
 		_, err := Connect(c.shape, loopback, []netip.AddrPort{startServer(t, c.shape, c.handler)})
 		if err == nil || !strings.Contains(err.Error(), "wrong answer") {
 			t.Errorf("%s: got %v, want a wrong answer", name, err)
+		}
+	}
+}
+
+func TestStallCountsForEveryRequestThatItDelays(t *testing.T) {
+	const stall, run = 50 * time.Millisecond, 10 * time.Millisecond
+	s := Shape{Rate: 1000, Workers: 1, Sources: 1}
+	var requests atomic.Int64
+	p, err := NewProbe(s, loopback, startServer(t, s, func(http.ResponseWriter, *http.Request) {
+		if requests.Add(1) == 2 { // the first that is timed
+			time.Sleep(stall)
+		}
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if took, err := p.Run(run); err != nil || len(took) != 10 || slices.Min(took) < stall-run {
+		t.Errorf("got %v, %v; want ten times of at least %v", took, err, stall-run)
+	}
+}
+
+func TestCrowdUploadsAndNoticesClosedConnections(t *testing.T) {
+	for _, s := range []Shape{{}, {Protocol: HTTP2, TLS: true}} {
+		s.Workers, s.Sources = 3, 1
+		var uploaded atomic.Int64
+		c := NewCrowd(s, loopback, startServer(t, s, func(_ http.ResponseWriter, r *http.Request) {
+			n, _ := io.Copy(io.Discard, r.Body)
+			uploaded.Add(n)
+		}))
+		if err := errors.Join(c.Operate(0), c.Operate(100)); err != nil || uploaded.Load() != 300 {
+			t.Errorf("%+v: got %d bytes, %v; want 300", s, uploaded.Load(), err)
+		}
+		c.Close()
+		if err := c.Operate(0); err == nil {
+			t.Errorf("%+v: got no error for the new connections", s)
 		}
 	}
 }

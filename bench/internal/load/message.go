@@ -16,6 +16,7 @@ type message struct {
 	line   string // the first
 	length int    // of the body
 	cookie string // name=value of Set-Cookie
+	last   bool   // Connection: close
 }
 
 var bodies = sync.Pool{New: func() any { return new([MaxBody]byte) }}
@@ -37,6 +38,8 @@ func readMessage(r *bufio.Reader) (m message, err error) {
 			if m.length, err = parseSize(string(value)); err != nil {
 				return m, err
 			}
+		case bytes.EqualFold(name, []byte("Connection")):
+			m.last = bytes.EqualFold(value, []byte("close"))
 		case bytes.EqualFold(name, []byte("Set-Cookie")):
 			m.cookie, _, _ = strings.Cut(string(value), ";")
 		}

@@ -28,6 +28,8 @@ func Serve(p Protocol, at netip.AddrPort) error {
 		return s.Serve(ln)
 	case TCP:
 		return accept(ln, echo)
+	case WebSocket:
+		return accept(ln, respondInTunnel)
 	default:
 		return accept(ln, respond)
 	}

@@ -19,17 +19,39 @@ func (r Result) String() string {
 	if len(r.Rounds) == 0 {
 		return b.String() + string(r.Markdown)
 	}
-	for i, c := range r.Contenders {
-		fmt.Fprintf(&b, "  %-20s %s", c.label(), r.costs(i))
-		if c.Role != Subject {
-			fmt.Fprintf(&b, "   pen / this %v", r.ratio(i))
+	switch first := r.Rounds[0]; {
+	case first.Latency != nil:
+		for i, p := range percentiles {
+			r.latency(i).listValues(&b, p.name, "µs")
 		}
-		if i == r.cheapestPeer() && len(r.Rounds) > 1 {
-			fmt.Fprintf(&b, "   cheapest peer: %s", r.verdict())
+	case first.Memory != nil:
+		for i, stage := range stages {
+			r.memory(i).listValues(&b, stage, "KiB")
+		}
+	case first.Direct > 0:
+		r.cpu().listValues(&b, "beyond a direct connection", "µs")
+	default:
+		r.cpu().list(&b, r.costs, r.cpu().verdict())
+	}
+	return b.String()
+}
+
+func (c comparison) listValues(b *strings.Builder, title, unit string) {
+	fmt.Fprintf(b, " %s\n", title)
+	c.list(b, func(i int) string { return fmt.Sprintf("%7.1f %s", c.value(i), unit) }, c.verdictBeyondSpread())
+}
+
+func (c comparison) list(b *strings.Builder, costs func(contender int) string, verdict string) {
+	for i, k := range c.Contenders {
+		fmt.Fprintf(b, "  %-20s %s", k.label(), costs(i))
+		if k.Role != Subject {
+			fmt.Fprintf(b, "   pen / this %v", c.ratio(i))
+		}
+		if i == c.cheapestPeer() && len(c.Rounds) > 1 {
+			fmt.Fprintf(b, "   cheapest peer: %s", verdict)
 		}
 		b.WriteByte('\n')
 	}
-	return b.String()
 }
 
 func (r Result) costs(i int) string {
@@ -38,7 +60,7 @@ func (r Result) costs(i int) string {
 		return fmt.Sprintf("standby %v   holder %v", standby, holder)
 	}
 	wakeUps := average(r.each(func(x Round) float64 { return x.Used[i].WakeUps / float64(x.Operations) }))
-	return fmt.Sprintf("%7.1f µs %6.2f wake-ups", r.microseconds(i), wakeUps)
+	return fmt.Sprintf("%7.1f µs %6.2f wake-ups", r.cpu().value(i), wakeUps)
 }
 
 // nodeCost is a node's usage in the units that are shown.

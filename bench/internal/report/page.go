@@ -110,40 +110,50 @@ func (p page) Versions(role Role, kind string) string {
 
 // Proxy returns the cells of a case with single proxies.
 func (p page) Proxy(name string) string {
-	r := p.Case(name)
+	r := p.Case(name).cpu()
 	if r.Error != "" {
-		return missing + strings.Repeat(" | -", 5)
+		return missing + noCells(5)
 	}
 	cheapest := r.cheapestPeer()
-	return fmt.Sprintf("%.0f | %v %s | %s | %s | %s | %s", r.microseconds(0), r.ratio(cheapest), r.verdict(),
+	return fmt.Sprintf("%.0f | %v %s | %s | %s | %s | %s", r.value(0), r.ratio(cheapest), r.verdict(),
 		r.Contenders[cheapest].label(), r.otherPeer(), r.ratioTo(Baseline), r.ratioTo(Control))
 }
 
 // otherPeer returns the ratio to the cheapest peer that is not of the very cheapest one's kind.
-func (r Result) otherPeer() string {
+func (c comparison) otherPeer() string {
 	text, highest := "-", 0.0
-	for _, i := range r.with(Peer) {
-		kind, ratio := r.Contenders[i].Kind, r.ratio(i).mean
-		if kind != r.Contenders[r.cheapestPeer()].Kind && ratio > highest {
+	for _, i := range c.with(Peer) {
+		kind, ratio := c.Contenders[i].Kind, c.ratio(i).mean
+		if kind != c.Contenders[c.cheapestPeer()].Kind && ratio > highest {
 			text, highest = fmt.Sprintf("%.2f %s", ratio, kind), ratio
 		}
 	}
 	return text
 }
 
-func (r Result) ratioTo(role Role) string {
-	if found := r.with(role); len(found) > 0 {
-		return fmt.Sprintf("%.2f", r.ratio(found[0]).mean)
+func (c comparison) ratioTo(role Role) string {
+	if found := c.with(role); len(found) > 0 {
+		return fmt.Sprintf("%.2f", c.ratio(found[0]).mean)
 	}
 	return "-"
+}
+
+// Forwarding returns the cells of a case in which the whole machine's time counts.
+func (p page) Forwarding(name string) string {
+	r := p.Case(name)
+	if r.Error != "" {
+		return missing + noCells(6)
+	}
+	direct := trimmedMean(r.each(func(x Round) float64 { return 1e6 * x.Direct / float64(x.Operations) }))
+	return fmt.Sprintf("%.1f | %s", direct.mean, r.cpu().cells("%.1f"))
 }
 
 // Cluster returns the cells of a figure for the holder and a standby: those of the subject, the
 // cheapest peer, the baseline and the control.
 func (p page) Cluster(name, figure string) string {
-	r := p.Case(name)
+	r := p.Case(name).cpu()
 	if r.Error != "" {
-		return missing + strings.Repeat(" | -", 3)
+		return missing + noCells(3)
 	}
 	cell := func(contenders ...int) string {
 		if len(contenders) == 0 {
@@ -163,7 +173,7 @@ func (p page) Cluster(name, figure string) string {
 func (p page) ToBaseline(names ...string) string {
 	var logs []float64
 	for _, name := range names {
-		r := p.Case(name)
+		r := p.Case(name).cpu()
 		if r.Error != "" || len(r.with(Baseline)) == 0 {
 			return missing
 		}

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -61,16 +60,6 @@ func (r Result) each(figure func(Round) float64) (values []float64) {
 	return values
 }
 
-// ratio returns the subject's CPU time divided by that of contender i.
-func (r Result) ratio(i int) estimate {
-	return trimmedMean(r.each(func(x Round) float64 { return x.Used[0].CPU / x.Used[i].CPU }))
-}
-
-// microseconds returns the CPU time of contender i for one operation.
-func (r Result) microseconds(i int) float64 {
-	return trimmedMean(r.each(func(x Round) float64 { return 1e6 * x.Used[i].CPU / float64(x.Operations) })).mean
-}
-
 // with returns the indexes of the contenders that have a role.
 func (r Result) with(role Role) (indexes []int) {
 	for i, c := range r.Contenders {
@@ -79,21 +68,4 @@ func (r Result) with(role Role) (indexes []int) {
 		}
 	}
 	return indexes
-}
-
-func (r Result) cheapestPeer() int {
-	return slices.MaxFunc(r.with(Peer), func(a, b int) int { return cmp.Compare(r.ratio(a).mean, r.ratio(b).mean) })
-}
-
-// verdict says what the intervals show, as they are printed. A lead must hold against every peer.
-func (r Result) verdict() string {
-	const rounding = 0.005
-	switch {
-	case r.ratio(r.cheapestPeer()).low > 1+rounding:
-		return "behind"
-	case slices.ContainsFunc(r.with(Peer), func(i int) bool { return r.ratio(i).high >= 1-rounding }):
-		return "undecided"
-	default:
-		return "ahead"
-	}
 }

@@ -55,7 +55,7 @@ func TestVerdict(t *testing.T) {
 		{[][2]float64{{2, 1}, {2, 9}}, "undecided"},         // the dearer peer's interval includes 1
 		{[][2]float64{{1.001, 3}, {1.001, 3}}, "undecided"}, // printed as 1.00
 	} {
-		if got := resultOf("", c.peers...).verdict(); got != c.want {
+		if got := resultOf("", c.peers...).cpu().verdict(); got != c.want {
 			t.Errorf("%v: got %s, want %s", c.peers, got, c.want)
 		}
 	}

@@ -51,6 +51,10 @@ type Round struct {
 	Operations int     // of each contender
 	Used       []Usage // by contender; in a cluster, by its holder
 	Standby    []Usage // by contender, in a cluster only
+
+	Direct  float64   // if Used is the whole machine's: its CPU seconds for the work without a proxy
+	Latency []Latency // by contender, instead of Used
+	Memory  []Memory  // the same
 }
 
 // A Result is one case, with either Rounds or Markdown.

@@ -1,0 +1,54 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+var percentiles = [...]struct {
+	name     string
+	perMille int
+}{{"median", 500}, {"99th", 990}, {"99.9th", 999}}
+
+// Latency has the median, the 99th and the 99.9th percentile.
+type Latency [len(percentiles)]time.Duration
+
+// LatencyOf returns the percentiles of at least one time, by the nearest rank.
+func LatencyOf(took []time.Duration) (l Latency) {
+	sorted := slices.Sorted(slices.Values(took))
+	for i, p := range percentiles {
+		l[i] = sorted[(len(sorted)*p.perMille-1)/1000]
+	}
+	return l
+}
+
+// maxSpread is the factor by which pen may seem to differ from itself in a published percentile.
+const maxSpread = 1.5
+
+// latency compares a percentile, in microseconds.
+func (r Result) latency(percentile int) comparison {
+	return comparison{r, func(x Round, i int) float64 { return 1e6 * x.Latency[i][percentile].Seconds() }}
+}
+
+// MaxSpread is for the page's text.
+func (page) MaxSpread() float64 { return maxSpread }
+
+// Latency returns a row for each percentile. One that is not measurable shows only the control.
+func (p page) Latency(title, name string) string {
+	r := p.Case(name)
+	if r.Error != "" {
+		return row(title, "-", missing+noCells(5))
+	}
+	var rows []string
+	for i, percentile := range percentiles {
+		c := r.latency(i)
+		cells := c.cells("%.0f")
+		if c.spread() > maxSpread {
+			cells = fmt.Sprint("-", noCells(3), " | not measurable | ", c.control())
+		}
+		rows = append(rows, row(title, percentile.name, cells))
+	}
+	return strings.Join(rows, "\n")
+}
