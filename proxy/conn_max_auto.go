@@ -46,8 +46,8 @@ func countRouteTargets(sv *state.Service) int {
 }
 
 // memoryPerConn returns what an idle connection of sv may cost; buffers have their own budget. Its two
-// sockets cost the kernel about 8 KiB, and TLS costs this process 14 KiB. Package tls keeps a read
-// buffer that has grown for large records, which servers send and most clients do not.
+// sockets cost the kernel about 8 KiB, and TLS costs this process up to 14 KiB. A stalled transfer
+// also keeps a read buffer for large records, which servers send and most clients do not.
 func memoryPerConn(sv *state.Service) int64 {
 	if sv.ServerTLS.Mode != state.ServerTLSOff {
 		return 96 << 10

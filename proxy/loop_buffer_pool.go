@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"pen/proxy/internal/sock"
+	"pen/proxy/internal/tlsbuffer"
 )
 
 // pendingData is data read from one side and not yet written to the other: in a buffer, or in a
@@ -54,6 +55,7 @@ type pool struct {
 	freePending []*pendingData
 	pipes       []*pipe
 	records     []byte // for tlsSocket.send
+	tlsInput    tlsbuffer.Pool
 
 	heldBuffers atomic.Int64
 	openPipes   atomic.Int64 // in use and spare

@@ -32,8 +32,8 @@ func (s *tlsSocket) recv(b []byte, untilEAGAIN bool) (n int, _ sock.Errno) {
 	t := &s.transport
 	t.drained, t.untilEAGAIN = false, untilEAGAIN
 	err, unsent := s.readErr, len(t.unsent)
-	for m := 0; n < len(b) && err == nil; n += m {
-		m, err = s.conn.Read(b[n:])
+	if err == nil {
+		n, err = t.pool.tlsInput.Read(s.conn, b)
 	}
 	if len(t.unsent) > unsent { // an alert, or the answer to a key update
 		t.flush()
