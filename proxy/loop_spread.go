@@ -41,3 +41,12 @@ func (l *loop) publishLoad() {
 		l.load.Store(used)
 	}
 }
+
+// Load returns how many connections, streams and flows the loops had after their last turns. It wakes
+// no loop.
+func (p *Proxy) Load() (n int) {
+	for _, l := range p.engine.runningLoops() {
+		n += int(l.load.Load())
+	}
+	return n
+}

@@ -117,6 +117,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	group.Go(func() error { return d.proxy.Run(parts) })
 	group.Go(func() error { return d.reconcile(parts) })
 	group.Go(func() error { d.commands.Run(parts); return nil })
+	group.Go(func() error { d.reclaimMemory(parts); return nil })
 	group.Go(func() error { return d.signals(parts) })
 	group.Go(func() error { return d.runAsSuccessor(parts) })
 	// These stop as soon as another process takes over, while connections are still open here.

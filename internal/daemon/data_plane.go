@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"pen/internal/base/reclaim"
 	"pen/internal/config"
 	"pen/internal/host/cgroup"
 	"pen/proxy"
@@ -24,6 +25,13 @@ const assumedMemory = 625 << 20
 func limitHeap(memory int64) {
 	if memory > 0 && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(memory / 3 * 2)
+	}
+}
+
+// reclaimMemory runs until ctx ends. A simulated node shares its heap with others, and leaves it alone.
+func (d *daemon) reclaimMemory(ctx context.Context) {
+	if d.host.Traffic == nil {
+		reclaim.Run(ctx, d.proxy.Load)
 	}
 }
 

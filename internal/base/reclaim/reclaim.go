@@ -1,0 +1,70 @@
+// Package reclaim returns memory to the system after a burst of work. Go collects garbage only as a
+// program allocates, or every two minutes, and then keeps as much again as is in use.
+package reclaim
+
+import (
+	"context"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+)
+
+const (
+	period   = 2 * time.Second
+	connSize = 8 << 10   // about what a closed TLS connection leaves behind
+	calm     = 512 << 10 // less garbage in a period is no burst
+
+	// A collection costs in proportion to the live heap, so the garbage must be a share of that.
+	minGarbage = 2 << 20
+	liveShare  = 8
+)
+
+// Run returns the free memory after each burst, until ctx ends. conns counts the open connections,
+// whose end makes garbage without any allocation.
+func Run(ctx context.Context, conns func() int) {
+	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
+	read := func() usage {
+		metrics.Read(samples)
+		return usage{allocated: samples[0].Value.Uint64(), live: samples[1].Value.Uint64(), conns: conns()}
+	}
+	b, tick := burst{last: read()}, time.Tick(period)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+		if b.endsWith(read()) {
+			runtime.GC() // what is in a sync.Pool survives one collection
+			debug.FreeOSMemory()
+		}
+	}
+}
+
+// usage is the state of the process at the end of a period.
+type usage struct {
+	allocated, live uint64 // bytes since the start, and at the last collection
+	conns           int
+}
+
+// burst adds up the garbage of busy periods.
+type burst struct {
+	last    usage
+	garbage uint64
+}
+
+// endsWith reports whether a period was calm, and follows enough garbage for a collection.
+func (b *burst) endsWith(now usage) bool {
+	garbage := now.allocated - b.last.allocated + connSize*uint64(max(b.last.conns-now.conns, 0))
+	b.last = now
+	if garbage >= calm {
+		b.garbage += garbage
+		return false
+	}
+	if b.garbage < max(minGarbage, now.live/liveShare) {
+		return false
+	}
+	b.garbage = 0
+	return true
+}
