@@ -54,6 +54,10 @@ func (b benchmark) IsWebSocket() bool { return b.Protocol == load.WebSocket }
 // KeepsIdlers reports whether connections must outlast the default timeouts.
 func (b benchmark) KeepsIdlers() bool { return b.Memory || b.Idlers > 0 }
 
+// hasBaseline reports whether an older pen takes part. Older releases reject the DNS recipe's
+// settings, and every contender makes a case with turns longer.
+func (b benchmark) hasBaseline() bool { return !b.DNS && (b.Turn == 0 || b.Reload) }
+
 // roundsPerStart is 1, unless the processes take too long to prepare for each round.
 func (b benchmark) roundsPerStart() int {
 	if b.Survive || b.Remembered > 0 {
@@ -146,7 +150,7 @@ func (b *benchmark) setDefaults() {
 		b.Rounds, b.WarmUp, b.Time = 1, 2*time.Second, 30*time.Second
 	}
 	if b.Turn > 0 {
-		b.OwnCore, b.WarmUp, b.Time = true, 20*time.Millisecond, cmp.Or(b.Time, 500*time.Millisecond)
+		b.OwnCore, b.WarmUp, b.Time = true, 20*time.Millisecond, cmp.Or(b.Time, 4*b.Turn)
 	}
 	if b.Memory {
 		b.OwnCore, b.Browser, b.Workers, b.Up = true, true, 500, 128<<10

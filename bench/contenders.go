@@ -35,11 +35,13 @@ func (o options) contenders(b benchmark) (all []contender, err error) {
 	}
 	add(pen, report.Subject, filepath.Join(o.bin, pen))
 	add(pen, report.Control, filepath.Join(o.bin, pen))
-	if o.baseline != "" && !b.DNS { // older releases reject the recipe's settings
+	if o.baseline != "" && b.hasBaseline() {
 		add(pen, report.Baseline, filepath.Join(o.baseline, pen))
 	}
 	for _, kind := range b.Peers {
-		add(kind, report.Peer, kind)
+		if o.peers == "" || b.Idlers == 0 { // a crowd takes too long to connect to both releases
+			add(kind, report.Peer, kind)
+		}
 		if o.peers != "" {
 			add(kind, report.Peer, filepath.Join(o.peers, kind))
 		}
