@@ -8,6 +8,8 @@ package tlsbuffer
 import (
 	"bytes"
 	"crypto/tls"
+	"errors"
+	"os"
 	"reflect"
 	"unsafe"
 )
@@ -32,7 +34,7 @@ func bufferField(name string) func(*tls.Conn) *bytes.Buffer {
 type Pool struct{ spare []bytes.Buffer }
 
 // Read reads from c until b is full or there is an error, such as a timeout for lack of data. After
-// an error, c keeps a buffer only for an incomplete record. No other goroutine may use c meanwhile.
+// a timeout, c keeps a buffer only for an incomplete record. No other goroutine may use c meanwhile.
 func (p *Pool) Read(c *tls.Conn, b []byte) (n int, err error) {
 	in := records(c)
 	if in != nil && in.Cap() == 0 {
@@ -41,7 +43,8 @@ func (p *Pool) Read(c *tls.Conn, b []byte) (n int, err error) {
 	for m := 0; n < len(b) && err == nil; n += m {
 		m, err = c.Read(b[n:])
 	}
-	if err != nil { // until then, an empty buffer may still back plaintext that was not read
+	// In every other case, an empty buffer may still back plaintext that c has not returned.
+	if errors.Is(err, os.ErrDeadlineExceeded) {
 		p.takeIfEmpty(in)
 		if messages := handshake(c); messages != nil && messages.Len() == 0 {
 			*messages = bytes.Buffer{}

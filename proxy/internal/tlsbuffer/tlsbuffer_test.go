@@ -98,3 +98,15 @@ func TestConnectionsShareBuffersButNoData(t *testing.T) {
 		t.Errorf("connections were idle %d times, want 100 at least", idle)
 	}
 }
+
+func TestAFailedConnectionSharesNoBuffer(t *testing.T) {
+	l := newLink(t, tls.VersionTLS12)
+	l.client.Write([]byte("damaged"))
+	record := l.toServer.stored.Bytes()
+	record[len(record)-1]++
+	l.toServer.arrived = len(record)
+	var p Pool
+	if _, err := p.Read(l.server, make([]byte, 100)); err == nil || os.IsTimeout(err) || len(p.spare) > 0 {
+		t.Errorf("got %v and %d spare buffers, want a failure and none", err, len(p.spare))
+	}
+}
