@@ -8,6 +8,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"pen/internal/base/ticks"
 )
 
 const (
@@ -18,6 +20,10 @@ const (
 	// A collection costs in proportion to the live heap, so the garbage must be a share of that.
 	minGarbage = 2 << 20
 	liveShare  = 8
+
+	// Any client can make bursts, so only a few in a row are followed at once, and then one a minute.
+	inARow = 5
+	pause  = int(time.Minute / period)
 )
 
 // Run returns the free memory after each burst, until ctx ends. conns counts the open connections,
@@ -28,12 +34,12 @@ func Run(ctx context.Context, conns func() int) {
 		metrics.Read(samples)
 		return usage{allocated: samples[0].Value.Uint64(), live: samples[1].Value.Uint64(), conns: conns()}
 	}
-	b, tick := burst{last: read()}, time.Tick(period)
+	var b burst // the start of the process is the first
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick:
+		case <-time.After(ticks.Until(period)):
 		}
 		if b.endsWith(read()) {
 			runtime.GC() // what is in a sync.Pool survives one collection
@@ -52,19 +58,20 @@ type usage struct {
 type burst struct {
 	last    usage
 	garbage uint64
+	owed    int // periods of pause for earlier collections
 }
 
 // endsWith reports whether a period was calm, and follows enough garbage for a collection.
 func (b *burst) endsWith(now usage) bool {
 	garbage := now.allocated - b.last.allocated + connSize*uint64(max(b.last.conns-now.conns, 0))
-	b.last = now
+	b.last, b.owed = now, max(b.owed-1, 0)
 	if garbage >= calm {
 		b.garbage += garbage
 		return false
 	}
-	if b.garbage < max(minGarbage, now.live/liveShare) {
+	if b.garbage < max(minGarbage, now.live/liveShare) || b.owed > (inARow-1)*pause {
 		return false
 	}
-	b.garbage = 0
+	b.garbage, b.owed = 0, b.owed+pause
 	return true
 }

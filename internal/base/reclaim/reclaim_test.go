@@ -19,6 +19,7 @@ func TestOnlyTheEndOfABurstCounts(t *testing.T) {
 		"small bursts": {10, []uint64{1500, 0, 1500, 0}, []int{3}},
 		"steady load":  {10, slices.Repeat([]uint64{9000}, 50), nil},
 		"trickle":      {10, slices.Repeat([]uint64{400}, 50), nil},
+		"many bursts":  {10, slices.Repeat([]uint64{9000, 0}, 40), []int{1, 3, 5, 7, 9, 31, 61}},
 		"large heap":   {1000, []uint64{9000, 0}, nil},
 	} {
 		var b burst
@@ -40,7 +41,7 @@ func TestCollectsWhenClientsHaveGone(t *testing.T) {
 		var conns atomic.Int32
 		conns.Store(1000)
 		go Run(t.Context(), func() int { return int(conns.Load()) })
-		synctest.Wait()
+		time.Sleep(time.Minute)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		conns.Store(0)
