@@ -142,7 +142,7 @@ func (d *Decoder) chunkLine(line []byte) error {
 		return nil
 	}
 	digits, _, _ := bytes.Cut(line, []byte(";"))
-	size, ok := parseHex(bytes.Trim(digits, " \t\r\n"), 1<<58)
+	size, ok := parseHex(trimBlanks(digits), 1<<58)
 	if !ok {
 		return errChunk
 	}
@@ -219,7 +219,7 @@ func (d *Decoder) EndToEnd(fields []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(name, value []byte) bool) {
 		for name, value := range fieldLines(fields) {
 			k := kindOf(name)
-			if k == lengthField || k == hostField && d.IsRequest || !isToken(name) || IsHopByHop(name, value) || d.listed(name) {
+			if k == lengthField || k == hostField && d.IsRequest || !isToken(name) || k.isHopByHop(name, value) || d.listed(name) {
 				continue
 			}
 			if !yield(name, value) {
@@ -241,8 +241,10 @@ func (d *Decoder) listed(name []byte) bool {
 }
 
 // IsHopByHop reports whether a field always concerns only one HTTP/1 connection (RFC 9113, 8.2.2).
-func IsHopByHop(name, value []byte) bool {
-	switch kindOf(name) {
+func IsHopByHop(name, value []byte) bool { return kindOf(name).isHopByHop(name, value) }
+
+func (k kind) isHopByHop(name, value []byte) bool {
+	switch k {
 	case connectionField, encodingField, upgradeField:
 		return true
 	}

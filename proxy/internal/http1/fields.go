@@ -68,21 +68,21 @@ var variants = [...]named{
 	{transferEncoding, encodingVariant},
 }
 
-// kindLengths has a bit for the length of each name in kinds, which rules out most fields at once.
-var kindLengths = func() (all uint32) {
+// kindsByLength has kinds by the length of their names, which rules out most fields at once.
+var kindsByLength = func() (all [20][]named) {
 	for _, k := range kinds {
-		all |= 1 << len(k.name)
+		all[len(k.name)] = append(all[len(k.name)], k)
 	}
 	return all
 }()
 
 // kindOf classifies a field by its name.
 func kindOf(name []byte) kind {
-	if len(name) >= 32 || kindLengths>>len(name)&1 == 0 {
+	if len(name) >= len(kindsByLength) || kindsByLength[len(name)] == nil {
 		return otherField
 	}
-	for i := range kinds {
-		if k := &kinds[i]; len(k.name) == len(name) && equalFold(name, k.name) {
+	for _, k := range kindsByLength[len(name)] {
+		if string(name) == k.name || equalFold(name, k.name) { // the usual spelling is quicker to compare
 			return k.kind
 		}
 	}
