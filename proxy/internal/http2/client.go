@@ -8,36 +8,43 @@ import (
 // Client is the client's end of a connection, for servers that need HTTP/2. Like an HTTP/1.1
 // connection it carries one request at a time: Write takes requests, and Read returns responses.
 type Client struct {
-	*Conn
-	stream *Stream // of the latest request
+	Conn
+	stream Stream // of the latest request
 	secure bool
+
+	// The first memory of Conn's slices. A pool has many clients, which are seldom in the processor's
+	// caches, so each is in one piece.
+	table [1]*Stream
+	lines [128]byte
 }
 
 // NewClient returns a Client. secure says whether the underlying connection uses TLS.
 func NewClient(secure bool) *Client {
-	c := newConn(time.Time{})
-	c.isClient = true
+	c := &Client{secure: secure}
+	c.init(time.Time{})
+	c.isClient, c.streams, c.block.lines = true, c.table[:0], c.lines[:0]
 	*c.output() = append(*c.output(), Preface...)
 	c.sendSettings(setting{settingEnablePush, 0})
-	return &Client{Conn: c, secure: secure}
+	return c
 }
 
 // Reusable reports whether the connection can take another request.
 func (c *Client) Reusable() bool {
-	s := c.stream
-	return c.stage == running && c.lastID < maxStreamID && (s == nil || s.err == nil && s.out.ended && s.in.drained())
+	s := &c.stream
+	return c.stage == running && c.lastID < maxStreamID && (!c.Begun() || s.err == nil && s.out.ended && s.in.drained())
 }
 
 // Next prepares for the next request. It is called before each, also the first.
 func (c *Client) Next() {
 	reusable := c.Reusable()
-	if c.stream != nil {
+	if c.Begun() {
 		c.stream.Close()
 	}
 	c.lastID = min(c.lastID+1, maxStreamID) | 1
-	s := c.newStream(c.lastID)
+	s := &c.stream
+	c.open(s, c.lastID)
 	s.isGRPC, s.out.secure, s.out.decoder.IsRequest = true, c.secure, true
-	if c.stream = s; !reusable {
+	if !reusable {
 		s.fail(codeRefused)
 	}
 }

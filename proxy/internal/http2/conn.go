@@ -46,14 +46,14 @@ type Conn struct {
 	initialWindow int     // and on a new stream
 	shrinkTable   bool    // the next header block must confirm a new size of the peer's table
 
-	streams map[uint32]*Stream // those that are open for the protocol
-	held    int                // those that the caller has yet to close
-	lastID  uint32             // of the newest stream
-	finalID uint32             // the lowest that a GOAWAY has named
-	resets  []uint32           // the latest streams that this end has reset
-	ready   []*Stream          // see NextReady
-	served  int                // how many of ready were returned
-	blocked []*Stream          // those that wait for a window, or for room in out
+	streams streamTable // those that are open for the protocol
+	held    int         // those that the caller has yet to close
+	lastID  uint32      // of the newest stream
+	finalID uint32      // the lowest that a GOAWAY has named
+	resets  []uint32    // the latest streams that this end has reset
+	ready   []*Stream   // see NextReady
+	served  int         // how many of ready were returned
+	blocked []*Stream   // those that wait for a window, or for room in out
 
 	stage  stage
 	timer  timer
@@ -74,20 +74,20 @@ const (
 // NewServer returns the server's end of a connection. onFault is called for each request and each
 // connection that is refused; it must not call back.
 func NewServer(timeouts Timeouts, now time.Time, onFault func(Fault)) *Conn {
-	c := newConn(now)
+	c := new(Conn)
+	c.init(now)
 	c.onFault, c.preface, c.timer.Timeouts = onFault, Preface, timeouts
 	c.sendSettings(setting{settingMaxStreams, MaxStreams})
 	return c
 }
 
-func newConn(now time.Time) *Conn {
-	c := &Conn{
-		streams: map[uint32]*Stream{}, window: defaultWindow, initialWindow: defaultWindow, spare: spareWindow,
+func (c *Conn) init(now time.Time) {
+	*c = Conn{
+		window: defaultWindow, initialWindow: defaultWindow, spare: spareWindow,
 		finalID: maxStreamID, budgets: fullBudgets(), origin: now,
 	}
 	c.decoder = hpack.NewDecoder(defaultTableSize, c.onField)
 	c.decoder.SetMaxStringLength(maxHeaderList)
-	return c
 }
 
 // Output returns the bytes to send to the peer. They are valid until the next call of another
@@ -150,6 +150,9 @@ func (c *Conn) outputRoom() int { return maxOutput - len(c.Output()) }
 // replies to its own frames.
 func (c *Conn) WantsInput() bool { return c.outputRoom() > -2*maxOutput }
 
+// freeStreams holds the streams of servers' ends that were closed.
+var freeStreams = sync.Pool{New: func() any { return new(Stream) }}
+
 // NextReady returns a stream that is new, or on which Read or Write may now succeed or fail. It
 // returns nil if there is none.
 func (c *Conn) NextReady() (next *Stream) {
@@ -162,6 +165,9 @@ func (c *Conn) NextReady() (next *Stream) {
 		if !s.closed {
 			s.seen = true
 			next = s
+		} else if !s.isOpen { // it does not linger, so this was the last reference
+			s.Owner, s.conn = nil, nil
+			freeStreams.Put(s)
 		}
 	}
 	if c.served == len(c.ready) {
@@ -229,7 +235,7 @@ func (c *Conn) Broken() bool { return c.stage == failed }
 // Abort ends all streams, because the underlying connection is gone.
 func (c *Conn) Abort() {
 	c.stage, c.partial, c.block = failed, nil, headerBlock{}
-	for _, s := range c.streams {
+	for _, s := range c.streams.all() {
 		s.cutOff(codeInternal)
 	}
 }

@@ -144,11 +144,14 @@ func checkInvariants(t *testing.T, c *Conn, held ...*Stream) {
 		if s.err == nil && !s.in.ended {
 			equal(t, s.in.window+s.in.body.used+s.in.freed, s.in.size)
 		}
-		equal(t, c.streams[s.id] == s, s.err == nil && (!s.in.ended || !s.out.ended))
+		equal(t, c.streams.get(s.id) == s, s.err == nil && (!s.in.ended || !s.out.ended))
+	}
+	for i, s := range c.streams {
+		equal(t, s.isOpen && s.conn == c && (i == 0 || c.streams[i-1].id < s.id), true)
 	}
 	equal(t, reserve, spareWindow)
 	for _, s := range c.blocked {
-		equal(t, s.isBlocked && c.streams[s.id] == s, true)
+		equal(t, s.isBlocked && c.streams.get(s.id) == s, true)
 	}
 	equal(t, c.window >= 0 && c.spare >= 0, true)
 }
@@ -235,7 +238,7 @@ func FuzzClient(f *testing.F) {
 				c.Next()
 				response = ""
 			}
-			checkInvariants(t, c.Conn, c.stream)
+			checkInvariants(t, &c.Conn, &c.stream)
 		}
 		checkOrder(t, append(frames, p.frames()...))
 	})

@@ -180,7 +180,7 @@ func isGRPC(contentType string) bool {
 
 // onBlock handles a complete header block.
 func (c *Conn) onBlock(b *headerBlock) Code {
-	switch s := c.streams[b.stream]; {
+	switch s := c.streams.get(b.stream); {
 	case b.stream > c.lastID:
 		c.accept(b)
 	case s == nil && c.isIgnored(b.stream):
@@ -218,7 +218,8 @@ func (c *Conn) accept(b *headerBlock) {
 	default:
 		c.timer.progress = true
 		c.budgets.reward()
-		s := c.newStream(b.stream)
+		s := freeStreams.Get().(*Stream)
+		c.open(s, b.stream)
 		c.admit(s, b)
 		s.receiveRequest(b)
 		return

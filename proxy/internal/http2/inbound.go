@@ -15,7 +15,8 @@ type inbound struct {
 	trailer []byte // then the last chunk and the trailer
 	chunk   int    // bytes of body that the last size line has announced
 	chunked bool
-	framing [8]byte // room for text: a size line of up to maxStreamWindow
+	framing [8]byte  // room for text: a size line of up to maxStreamWindow
+	scratch *scratch // may hold text, body and trailer; nil while they are empty
 
 	begun, ended bool  // the final head was received; so was END_STREAM
 	left         int64 // of content-length; negative: none
@@ -28,9 +29,12 @@ type inbound struct {
 // maxInterim bounds the interim responses that wait to be read. No window applies to them.
 const maxInterim = http1.MaxHeadSize
 
+// headRoom is enough for what the translation adds to the contents of a header block.
+const headRoom = 80
+
 func (s *Stream) receiveRequest(b *headerBlock) {
 	method, path, host := b.pseudo[pseudoMethod], b.pseudo[pseudoPath], b.pseudo[pseudoAuthority]
-	head := make([]byte, 0, len(method)+len(path)+len(host)+len(b.lines)+len(b.cookie)+80)
+	head := s.in.buffer(len(method) + len(path) + len(host) + len(b.lines) + len(b.cookie) + headRoom)
 	head = append(append(append(append(head, method...), ' '), path...), " HTTP/1.1\r\n"...)
 	if b.hasPseudo[pseudoAuthority] || !b.hasHost {
 		head = append(append(append(head, "Host: "...), host...), "\r\n"...)
@@ -68,6 +72,9 @@ func (s *Stream) receiveResponse(b *headerBlock) {
 		s.reject(codeProtocol)
 		return
 	}
+	if s.in.text == nil {
+		s.in.text = s.in.buffer(len(b.lines) + len(b.cookie) + headRoom)
+	}
 	head := append(strconv.AppendInt(append(s.in.text, "HTTP/1.1 "...), int64(status), 10), " \r\n"...)
 	head = b.appendFields(head)
 	switch {
@@ -95,6 +102,9 @@ func (s *Stream) receiveData(data []byte, size int, end bool) {
 	}
 	in.left -= int64(len(data))
 	in.window -= size
+	if in.body.buf == nil && len(data) > 0 {
+		in.body.buf = in.buffer(len(data))[:len(data)]
+	}
 	in.body.write(data, in.size)
 	if s.free(size - len(data)); end {
 		s.receiveEnd(nil)
@@ -124,7 +134,7 @@ func (s *Stream) receiveEnd(trailer *headerBlock) {
 		return
 	}
 	if in.ended = true; in.chunked {
-		if in.trailer = []byte("0\r\n"); trailer != nil {
+		if in.trailer = append(in.buffer(headRoom), "0\r\n"...); trailer != nil {
 			in.trailer = trailer.appendFields(in.trailer)
 		}
 		in.trailer = append(in.trailer, "\r\n"...)
@@ -169,6 +179,7 @@ func (in *inbound) read(b []byte) (n, ofBody int) {
 		case in.trailer != nil:
 			in.text, in.trailer = in.trailer, nil
 		default:
+			in.releaseScratch()
 			return n, ofBody
 		}
 	}

@@ -171,7 +171,7 @@ func (c *Conn) Tick(now time.Time) (next time.Duration) {
 	c.advance(now)
 	t := &c.timer
 	t.lingers = false
-	for _, s := range c.streams {
+	for _, s := range c.streams.all() {
 		s.tick()
 	}
 	if w := c.waitsFor(); w != t.wait || t.progress {

@@ -201,12 +201,12 @@ func appendStatus(b []byte, status int) []byte {
 
 func appendFields(b []byte, d *http1.Decoder, fields []byte) []byte {
 	for name, value := range d.EndToEnd(fields) {
-		b = appendInteger(append(b, literalNewName), 7, len(name))
-		for _, c := range name {
+		b = append(appendInteger(append(b, literalNewName), 7, len(name)), name...)
+		written := b[len(b)-len(name):]
+		for i, c := range written {
 			if 'A' <= c && c <= 'Z' {
-				c += 'a' - 'A'
+				written[i] += 'a' - 'A'
 			}
-			b = append(b, c)
 		}
 		b = append(appendInteger(b, 7, len(value)), value...)
 	}

@@ -58,7 +58,7 @@ func serve(t testing.TB) (*peer, *Client) {
 	}
 	c.Sent(len(h2.ClientPreface))
 	c.Next()
-	p.conn = c.Conn
+	p.conn = &c.Conn
 	p.must(p.WriteSettings())
 	return p, c
 }

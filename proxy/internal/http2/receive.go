@@ -9,7 +9,9 @@ import (
 
 // Receive consumes bytes from the peer, in pieces of any size.
 func (c *Conn) Receive(in []byte, now time.Time) {
-	c.advance(now)
+	if !c.isClient { // a server has no budgets or timeouts
+		c.advance(now)
+	}
 	if n := min(len(c.preface), len(in)); n > 0 {
 		if string(in[:n]) != c.preface[:n] {
 			c.fail(FaultProtocol, codeProtocol)
@@ -131,7 +133,7 @@ func (c *Conn) onData(f frame) Code {
 		c.confirmData()
 	}
 	end := f.flags&flagEndStream != 0
-	s := c.streams[f.stream]
+	s := c.streams.get(f.stream)
 	if end && s != nil && s.out.ended && !c.isClient {
 		c.confirmData() // curl 7.88 notices that it has closed a stream only when another frame arrives
 	}
@@ -186,7 +188,7 @@ func (c *Conn) sendReset(id uint32, code Code, window int) {
 }
 
 func (c *Conn) onReset(f frame) {
-	s := c.streams[f.stream]
+	s := c.streams.get(f.stream)
 	if s == nil {
 		c.resets = slices.DeleteFunc(c.resets, func(id uint32) bool { return id == f.stream }) // now the peer knows
 		c.spend(&c.budgets.empty)
@@ -219,7 +221,7 @@ func (c *Conn) onSettings(f frame) Code {
 			c.shrinkTable = true
 		}
 	}
-	for _, s := range c.streams {
+	for _, s := range c.streams.all() {
 		if !addToWindow(&s.out.window, initial-c.initialWindow) {
 			return codeFlowControl
 		}
@@ -258,8 +260,8 @@ func (c *Conn) onGoAway(f frame) Code {
 		return codeNone
 	}
 	c.stage = draining
-	for id, s := range c.streams {
-		if id > uint31(f.payload) {
+	for _, s := range c.streams.all() {
+		if s.id > uint31(f.payload) {
 			s.fail(codeRefused)
 		}
 	}
@@ -273,7 +275,7 @@ func (c *Conn) onWindowUpdate(f frame) Code {
 		c.spend(&c.budgets.empty)
 	}
 	n := int(uint31(f.payload))
-	switch s := c.streams[f.stream]; {
+	switch s := c.streams.get(f.stream); {
 	case n == 0:
 		return codeProtocol
 	case f.stream == 0:

@@ -22,6 +22,7 @@ type Stream struct {
 	code      Code  // of that reset
 	seen      bool  // the caller knows the stream
 	closed    bool  // by the caller
+	isOpen    bool  // it is in conn.streams
 	isDelayed bool  // it is in conn.admission.delayed
 	isReady   bool  // it is in conn.ready
 	isBlocked bool  // it is in conn.blocked
@@ -44,12 +45,12 @@ var (
 	ErrReset = errors.New("the stream was reset")
 )
 
-func (c *Conn) newStream(id uint32) *Stream {
-	s := &Stream{conn: c, id: id}
+// open makes s a new stream.
+func (c *Conn) open(s *Stream, id uint32) {
+	*s = Stream{conn: c, id: id}
 	s.in.window, s.in.size, s.out.window = defaultWindow, defaultWindow, c.initialWindow
-	c.streams[id] = s
+	c.streams.add(s)
 	c.held++
-	return s
 }
 
 // IsGRPC reports whether the request is a gRPC call, which a server takes only as HTTP/2.
@@ -70,7 +71,10 @@ func (s *Stream) TrimBuffers() (bytes int) {
 	if s.in.body.used == 0 {
 		s.in.body = ring{}
 	}
-	return len(s.in.text) + len(s.in.body.buf) + len(s.in.trailer)
+	if s.in.scratch != nil {
+		bytes = scratchSize
+	}
+	return bytes + len(s.in.text) + len(s.in.body.buf) + len(s.in.trailer)
 }
 
 // Refuse resets the stream, and promises the client that its request was not processed.
@@ -78,7 +82,7 @@ func (s *Stream) Refuse() { s.Reset(codeRefused) }
 
 // Reset ends the stream with an error, unless it has ended already.
 func (s *Stream) Reset(code Code) {
-	if s.conn.streams[s.id] != s {
+	if !s.isOpen {
 		return
 	}
 	if !s.conn.isClient || s.out.begun { // otherwise the server does not know the stream
@@ -88,7 +92,7 @@ func (s *Stream) Reset(code Code) {
 }
 
 // Close frees the stream, and resets it if it has not ended. The caller must close each stream that
-// NextReady has returned.
+// NextReady has returned, and forget it before it calls NextReady again: the memory is reused.
 func (s *Stream) Close() {
 	if s.closed {
 		return
@@ -101,7 +105,7 @@ func (s *Stream) Close() {
 		s.Reset(codeInternal)
 	case s.isGRPC:
 		s.Reset(codeNone) // the client may stop sending (RFC 9113, 8.1)
-	case s.conn.streams[s.id] == s:
+	case s.isOpen:
 		s.conn.timer.lingers = true
 		s.linger(0, false)
 	}
@@ -111,6 +115,7 @@ func (s *Stream) Close() {
 	}
 	s.conn.held--
 	s.conn.spare += s.in.size - defaultWindow
+	s.in.discard()
 	s.in, s.err = inbound{window: s.in.window}, ErrReset
 }
 
@@ -137,7 +142,7 @@ func (s *Stream) reject(code Code) {
 // fail notes that the stream was reset, by either end.
 func (s *Stream) fail(code Code) {
 	s.err, s.code = ErrReset, code
-	s.in.text, s.in.body, s.in.trailer = nil, ring{}, nil
+	s.in.discard()
 	s.retire()
 }
 
@@ -164,7 +169,7 @@ func (s *Stream) retireIfEnded() {
 
 func (s *Stream) retire() {
 	c := s.conn
-	delete(c.streams, s.id)
+	c.streams.remove(s)
 	if s.isBlocked {
 		s.isBlocked, c.blocked = false, without(c.blocked, s)
 	}

@@ -274,8 +274,8 @@ func BenchmarkRequest(b *testing.B) {
 	}
 }
 
-func TestRequestAllocatesOnlyItsStreamAndHead(t *testing.T) {
-	if n := testing.AllocsPerRun(100, repeatedRequest(t)); n > 2 {
+func TestRequestAllocatesNothing(t *testing.T) {
+	if n := testing.AllocsPerRun(100, repeatedRequest(t)); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
