@@ -26,6 +26,8 @@ func (c *frameClient) call() string {
 	return c.response(id)
 }
 
+const status200 = 0x88 // as a header block
+
 // answerCalls speaks HTTP/2, and answers each request with status 200 for as long as goesOn says.
 func answerCalls(c duplex, goesOn func() bool) {
 	preface := make([]byte, len(http2.ClientPreface))
@@ -41,7 +43,6 @@ func answerCalls(c duplex, goesOn func() bool) {
 		if !goesOn() {
 			return
 		}
-		const status200 = 0x88
 		frames.WriteHeaders(http2.HeadersFrameParam{StreamID: f.Header().StreamID, BlockFragment: []byte{status200}, EndStream: true, EndHeaders: true})
 	}
 }

@@ -34,7 +34,9 @@ type loop struct {
 	handshakes       map[int32]*handshake      // by slab index, in phaseHandshake and phaseServerHandshake
 	sessions         map[int32]*loopSession    // by slab index, in phaseMultiplexed
 	dirty, dirtyNext []*loopSession            // see markDirty
+	spareStreams     []*loopStream             // at most streamsSpare
 	serverConns      map[int32]*serverConn     // by id
+	serverReads      []serverRead              // at most one for each event
 	lastServerID     int32
 	idleServers      serverPool
 	sweptAt          time.Time
@@ -173,6 +175,9 @@ func (l *loop) runOnce() error {
 	for i := range l.events[:n] {
 		l.dispatch(l.events[i].Token(), l.events[i].Events())
 		l.measureAfterReading()
+	}
+	if len(l.serverReads) > 0 {
+		l.serveServerReads()
 	}
 	l.resumeReady()
 	l.wheel.advance(&l.conns, l.eventLag.handledUntil(l.tick, n, 2*l.conns.used), l.onTimer)

@@ -24,6 +24,8 @@ type loopSession struct {
 	waiting []*loopStream // those in phaseNoSlot, oldest first
 	retry   bool          // a stream has ended, so that those may get a slot
 
+	newCalls []int32 // ids of the server connections that wait for startCalls
+
 	nextTick tick          // of the protocol
 	slow     *list.Element // entry in the service's readingHead, while the first request is late
 	isDirty  bool          // it is in loop.dirty
@@ -191,6 +193,7 @@ func (l *loop) serveStreams(s *loopSession) (served bool) {
 		}
 	}
 	s.retry = false
+	l.startCalls(s)
 	return served
 }
 

@@ -19,6 +19,24 @@ type loopStream struct {
 	badResponse error     // why the server's response cannot be translated
 }
 
+// streamsSpare is how many closed streams a loop keeps for reuse.
+const streamsSpare = 256
+
+func (l *loop) allocStream() (s *loopStream) {
+	last := len(l.spareStreams) - 1
+	if last < 0 {
+		return new(loopStream)
+	}
+	s, l.spareStreams = l.spareStreams[last], l.spareStreams[:last]
+	return s
+}
+
+func (l *loop) freeStream(s *loopStream) {
+	if *s = (loopStream{}); len(l.spareStreams) < streamsSpare {
+		l.spareStreams = append(l.spareStreams, s)
+	}
+}
+
 // openStream gives a new stream its conn, and reads its request.
 func (l *loop) openStream(s *loopSession, ready *http2.Stream) {
 	if s.mustReconnect() {
@@ -27,7 +45,8 @@ func (l *loop) openStream(s *loopSession, ready *http2.Stream) {
 	l.engine.conns.Add(1)
 	c := l.newConn(s.entry, -1, s.conn.client, s.number, nil)
 	c.half[clientSide].flags |= isStream | readable | readUntilEAGAIN | noSplice | s.conn.half[clientSide].flags&inAnyMode
-	stream := &loopStream{clientStream: s.newStream(ready, l.now), conn: c, at: len(s.streams)}
+	stream := l.allocStream()
+	*stream = loopStream{clientStream: s.newStream(ready, l.now), conn: c, at: len(s.streams)}
 	ready.Owner, s.streams = stream, append(s.streams, stream)
 	h := l.openHTTP(c, s.from, s.forwarded, s.addrs)
 	h.stream, h.session = &stream.clientStream, s
@@ -171,6 +190,7 @@ func (l *loop) closeStream(c *conn) {
 	s.streams[stream.at], s.streams[last].at = s.streams[last], stream.at
 	s.streams[last], s.streams = nil, s.streams[:last]
 	stream.release(l.engine)
+	l.freeStream(stream)
 	s.retry = true
 	l.markDirty(s)
 }

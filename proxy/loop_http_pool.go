@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"errors"
 	"syscall"
 
 	"pen/proxy/internal/backend"
@@ -22,6 +21,7 @@ type serverConn struct {
 	limit int        // its server's hard limit when it was made
 	login bool       // it has carried NTLM or Negotiate
 
+	isUnix  bool // it is a Unix socket
 	proxied bool // its latest request came from a trusted peer
 
 	http2  *http2.Client // nil: the server speaks HTTP/1
@@ -44,7 +44,7 @@ func (l *loop) watchServer(c *conn) sock.Errno {
 	} else if !h.Borrows() {
 		return l.watch(c, serverSide)
 	}
-	s := &serverConn{fd: u.fd, user: c, epoch: h.epoch, limit: c.frontend.backend.HardLimit(c.server)}
+	s := &serverConn{fd: u.fd, user: c, isUnix: c.server.Path() != "", epoch: h.epoch, limit: c.frontend.backend.HardLimit(c.server)}
 	if err := l.watchServerConn(s); err != 0 {
 		return err
 	}
@@ -71,25 +71,10 @@ func (l *loop) watchServerConn(s *serverConn) sock.Errno {
 	return err
 }
 
-// beginHTTP2 is called when a new connection to a server that speaks HTTP/2 is established. A PROXY
-// header is no part of the request, and precedes the preface.
-func (l *loop) beginHTTP2(c *conn, s *serverConn) {
-	if size := l.proxyHeaderSize(c); size > 0 {
-		if n, _ := sock.Send(s.fd, c.half[clientSide].pending.data()[:size]); n != size { // a new socket has room for it
-			s.abort()
-		}
-		l.dropProxyHeader(c)
-	}
-	if u := &c.half[serverSide]; u.is(readable) || s.broken { // no further event reports that
-		l.exchangeFrames(s)
-		u.flags |= readable
-	}
-}
-
-// read and write use the socket, through TLS if it has that.
-func (s *serverConn) read(b []byte) (int, sock.Errno) {
+// read and write use the socket, through TLS if it has that. See tlsSocket.recv for untilEAGAIN.
+func (s *serverConn) read(b []byte, untilEAGAIN bool) (int, sock.Errno) {
 	if s.tls != nil {
-		return s.tls.recv(b, true)
+		return s.tls.recv(b, untilEAGAIN)
 	}
 	return sock.Recv(s.fd, b)
 }
@@ -155,7 +140,7 @@ func (s *serverConn) isSilent() bool {
 		return s.isReusable()
 	}
 	var b [1]byte
-	_, err := s.read(b[:])
+	_, err := s.read(b[:], true)
 	return err == syscall.EAGAIN
 }
 
@@ -243,12 +228,20 @@ func (l *loop) attachIdle(c *conn, h *httpState, s *serverConn) {
 
 // handleServerConnEvent deals with what epoll reports of a serverConn.
 func (l *loop) handleServerConnEvent(s *serverConn, events sock.Events) {
-	c := s.user
-	if s.http2 != nil && (c == nil || c.phase >= phaseOpen) {
+	switch c := s.user; {
+	case s.http2 == nil || c != nil && c.phase < phaseOpen:
+		l.passServerEvent(s, events)
+	case c != nil && events&^sock.Writable == sock.Readable && !s.isUnix: // a short read will drain it
+		l.serverReads = append(l.serverReads, serverRead{id: s.id})
+	default:
 		l.exchangeFrames(s)
-		events = sock.Readable | sock.Writable // of the stream
+		l.passServerEvent(s, sock.Readable|sock.Writable)
 	}
-	switch {
+}
+
+// passServerEvent reports the events of a socket, or of its HTTP/2 stream, to its user or to the pool.
+func (l *loop) passServerEvent(s *serverConn, events sock.Events) {
+	switch c := s.user; {
 	case c != nil:
 		l.handleEvent(c, serverSide, events)
 	case events != sock.Writable && !s.isSilent():
@@ -261,64 +254,5 @@ func (l *loop) sweepIdleServers() {
 	if l.now.Sub(l.sweptAt) >= poolSweepEvery {
 		l.sweptAt = l.now
 		l.idleServers.sweep(l.now, l.stateTime)
-	}
-}
-
-// exchangeFrames moves what it can between a server's socket and its HTTP/2 state. The windows bound
-// the input.
-func (l *loop) exchangeFrames(s *serverConn) {
-	s.sendFrames()
-	for left := 4 * turnBudget; !s.broken; {
-		n, err := s.read(l.buf)
-		if err == syscall.EAGAIN {
-			break
-		}
-		if left -= n; n <= 0 || left < 0 || !s.http2.WantsInput() {
-			s.abort()
-			return
-		}
-		l.buffers.read += int64(n)
-		s.http2.Receive(l.buf[:n], l.now)
-		s.broken = s.http2.Broken()
-	}
-	s.sendFrames()
-}
-
-func (s *serverConn) sendFrames() {
-	for out := s.http2.Output(); len(out) > 0 && !s.broken; out = s.http2.Output() {
-		out = out[:min(len(out), maxFrameWrite)]
-		n, err := s.write(out)
-		if s.sent += max(n, 0); n < 0 && err != syscall.EAGAIN {
-			n = len(out) // the next read reports the error, after any response
-		}
-		if s.http2.Sent(max(n, 0)); n < len(out) {
-			return
-		}
-	}
-}
-
-func (s *serverConn) abort() {
-	_, reset := s.http2.ResetCode()
-	s.broken = !reset
-	s.http2.Abort()
-}
-
-// recv and send make the current stream look like a socket.
-func (s *serverConn) recv(b []byte) (int, sock.Errno) {
-	n, err := s.http2.Read(b)
-	s.sendFrames()
-	return streamResult(n, err)
-}
-
-func (s *serverConn) send(b []byte) (int, sock.Errno) {
-	for n := 0; ; {
-		m, err := s.http2.Write(b[n:])
-		if err != nil && !errors.Is(err, http2.ErrWouldBlock) && !errors.Is(err, http2.ErrReset) {
-			s.abort() // the request cannot be translated, so no response will come
-		}
-		s.sendFrames()
-		if n += m; m == 0 || !errors.Is(err, http2.ErrWouldBlock) {
-			return streamResult(n, err)
-		}
 	}
 }

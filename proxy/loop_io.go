@@ -38,7 +38,7 @@ func (l *loop) send(c *conn, h *half, b []byte) (int, sock.Errno) {
 	case h.is(isStream):
 		return l.sendStream(l.http.at(c.index), b)
 	case h.is(speaksHTTP2):
-		return l.http.at(c.index).server.send(b)
+		return l.sendCall(l.http.at(c.index), b)
 	case h.tls == nil:
 		return sock.Send(h.fd, b)
 	}
