@@ -327,7 +327,8 @@ func TestRemove(t *testing.T) {
 	s.seen(t, "11 voter, 12 voter, 13 voter", s.Nodes...)
 	s.well(t)
 	s.ask(t, stays, "cluster", "remove", holder.Name)
-	if got := s.holder(t); got == holder {
+	// It serves until its successor has announced the address.
+	if !rig.Eventually(rig.Patience, func() bool { return s.holder(t) != holder }) {
 		t.Errorf("%s was removed and holds the address", holder.Name)
 	}
 	s.says(t, holder, "this node was removed from the cluster")
