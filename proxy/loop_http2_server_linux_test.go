@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"time"
 
 	"golang.org/x/net/http2"
 
@@ -62,7 +63,11 @@ func TestGRPCResponsesOfOneTurn(t *testing.T) {
 			calls := make([]heldCall, len(sizes))
 			for i := range calls {
 				c.request("POST", "/", true, "content-type", "application/grpc")
-				calls[i] = <-arrived
+				select {
+				case calls[i] = <-arrived:
+				case <-time.After(hangs):
+					t.Fatalf("call %d has not reached the server", i)
+				}
 			}
 			s.engine.betweenEvents(func() {
 				for i, call := range calls {
