@@ -26,8 +26,8 @@ const (
 	pause  = int(time.Minute / period)
 )
 
-// Run returns the free memory after each burst, until ctx ends. conns counts the open connections,
-// whose end makes garbage without any allocation.
+// Run returns the free memory after bursts, at a limited rate, until ctx ends. conns counts the open
+// connections, whose end makes garbage without any allocation.
 func Run(ctx context.Context, conns func() int) {
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	read := func() usage {
