@@ -177,7 +177,7 @@ exit
 func TestReplies(t *testing.T) { rig.EachRelease(t, testReplies) }
 
 func testReplies(t *testing.T, release rig.Release) {
-	rig.Long(t, rig.MeasuresTime) // the status page has ages in seconds
+	rig.Long(t, rig.MeasuresTime) // a connection must be counted as closed by the next command
 	released, ours := both(t, release, func(s *side) map[string]string {
 		prepare(s)
 		for i := range 3 {
@@ -193,7 +193,7 @@ func testReplies(t *testing.T, release rig.Release) {
 				got[what] = fmt.Sprint(name, err)
 				continue
 			}
-			got[what] = s.ask(command)
+			got[what] = clientAge.ReplaceAllString(s.ask(command), "$1~")
 		}
 		r, err := http.Get("http://" + s.expand("{host}") + ":9100/metrics")
 		if err != nil {
@@ -223,8 +223,12 @@ func testReplies(t *testing.T, release rig.Release) {
 	}
 }
 
+// clientAge matches a client's address and age on the status page. Visits are stored in whole
+// seconds, so even the age of a client that has just come depends on the moment.
+var clientAge = regexp.MustCompile(`(<td>127\.0\.0\.\d+</td>\n<td>)\d+`)
+
 // varies is what no two runs have in common.
-var varies = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\dZ?|pid \d+|first_byte_ms \d+|\d+ last|after \d+ changes|state_(index|log_bytes) \d+`)
+var varies = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\dZ?|(pid|since|first_byte_ms) \d+|\d+ last|after \d+ changes|state_(index|log_bytes) \d+`)
 
 // missing returns the lines of the released reply that ours does not have. Ours may
 // have more lines, and more words in a line.
