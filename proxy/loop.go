@@ -51,6 +51,7 @@ type loop struct {
 	eventLag         eventLag
 	pool             pool
 	buffers          bufferUse
+	fairness         fairness
 	ready            []connRef // connections that used up their budget
 	readyNext        []connRef // double buffer for ready
 	acceptQueue      []*listener
@@ -172,6 +173,7 @@ func (l *loop) runOnce() error {
 		return fmt.Errorf("wait for events: %w", err)
 	}
 	l.updateClock()
+	l.fairness.nextTurn()
 	for i := range l.events[:n] {
 		l.dispatch(l.events[i].Token(), l.events[i].Events())
 		l.measureAfterReading()
@@ -277,7 +279,7 @@ func (l *loop) dispatch(token sock.Token, events sock.Events) {
 	}
 }
 
-// resumeReady continues the connections that used up their turnBudget in the last turn.
+// resumeReady continues the connections that used up their budget in the last turn.
 func (l *loop) resumeReady() {
 	ready := l.ready
 	l.ready, l.readyNext = l.readyNext[:0], ready

@@ -6,10 +6,6 @@ import (
 	"pen/proxy/internal/sock"
 )
 
-// turnBudget is how many bytes one direction of a connection may move before other connections get
-// their turn.
-const turnBudget = 512 << 10
-
 // relay moves data in both directions as far as possible, and then handles EOF and errors. For
 // half-close and tcp_fastclose see loop_half_close.go.
 func (l *loop) relay(c *conn) {
@@ -51,7 +47,7 @@ func (l *loop) queueTurn(c *conn) {
 }
 
 // pump moves data from one side to the other until the source is drained, the destination is full,
-// or turnBudget is used up. It returns true in the last case.
+// or its budget is used up. It returns true in the last case.
 //
 // It reads only while the destination is writable, and buffers only the rest of the last write. So
 // a slow reader slows its sender down, and costs one buffer.
@@ -60,7 +56,7 @@ func (l *loop) pump(c *conn, side int) bool {
 	if src.pending != nil && !l.flush(c, src, dst) {
 		return false
 	}
-	for left := turnBudget; src.flags&(readable|readEnded) == readable && dst.flags&(writable|writeFailed) == writable; {
+	for left := l.fairness.budget(); src.flags&(readable|readEnded) == readable && dst.flags&(writable|writeFailed) == writable; {
 		if left <= 0 {
 			return true
 		}
@@ -94,6 +90,7 @@ func (l *loop) readOnce(c *conn, src, dst *half, buf []byte) []byte {
 	if l.dump != DumpOff {
 		l.dumpData(c, c.sideOf(src), buf[:n])
 	}
+	l.fairness.noteRead(n)
 	src.read += uint64(n)
 	src.flags |= spoke
 	if dst == &c.half[clientSide] {

@@ -1,0 +1,32 @@
+package proxy
+
+const (
+	// turnBudget is the most bytes that one direction of a connection may move before other connections
+	// get their turn.
+	turnBudget = 512 << 10
+
+	smallMessage = 8 << 10 // a shorter read is no part of a bulk transfer
+	shortTurns   = 4       // enough for the next request and its response
+)
+
+// fairness shortens the turns of bulk transfers while their loop also relays small messages, which
+// wait for those turns. At other times, long turns save CPU time.
+type fairness struct {
+	short int // turns of the loop that are still to be short
+}
+
+func (f *fairness) noteRead(n int) {
+	if n < smallMessage {
+		f.short = shortTurns
+	}
+}
+
+func (f *fairness) nextTurn() { f.short = max(f.short-1, 0) }
+
+// budget returns how many bytes one direction of a connection may relay in this turn.
+func (f *fairness) budget() int {
+	if f.short > 0 {
+		return bufferSize
+	}
+	return turnBudget
+}
