@@ -18,7 +18,11 @@ func (l *loop) relayHTTP(c *conn) {
 		h.clientEnded()
 	}
 	waits := h.Step() != http1.Relay
-	more = l.pumpResponses(c, h) || more
+	unread := l.pumpResponses(c, h)
+	if unread && h.ServerIdle() { // only a connection that is known to be drained can be reused
+		unread = l.pumpResponses(c, h)
+	}
+	more = more || unread
 	switch {
 	case !u.is(readEnded):
 	case h.stream == nil && h.Borrows() && h.Step() == http1.Release: // the client is done with that connection
