@@ -113,7 +113,7 @@ fuzz: ## every fuzz test for FUZZTIME
 	.ci/fuzz $(FUZZTIME)
 
 PEERS ?= bin/peers
-bench: build peers ## beside haproxy, nginx, dnsdist and keepalived, in about twenty minutes (root); writes docs/benchmarks.md
+bench: build peers ## beside haproxy, nginx, dnsdist and keepalived, in about 25 minutes (root); writes docs/benchmarks.md
 	go build -trimpath -o bin/ ./bench ./bench/failover
 	[ -z '$(PEERS)' ] || [ -x '$(PEERS)/haproxy' ] || bench/unpack-peers '$(PEERS)'
 	bin/bench -peers '$(PEERS)' -baseline '$(BASELINE)' -page docs/benchmarks.md
