@@ -131,7 +131,9 @@ func TestAbuse(t *testing.T) {
 	if most-before > 32<<20 {
 		t.Errorf("%d KiB more memory, want at most 32 MiB", (most-before)>>10)
 	}
-	if joined > pick(rig.Patience, time.Second) { // beside other tests, and all of them on two cores
+	// The flood fills the processors, so this only shows that the node did not wait for the
+	// strangers' handshakes to time out.
+	if joined > pick(rig.Patience, 3*time.Second) {
 		t.Errorf("an honest node was back after %v", joined)
 	}
 	if now := s.term(t, holder); now != term && held(r, lapses, s.lapses(t)) && r.Doubles == 0 {
