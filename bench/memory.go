@@ -34,7 +34,7 @@ func (in *instance) memoryPerClient() (m report.Memory, err error) {
 	if err := load.NewCrowd(one, localClients, in.Listen).Operate(in.Up); err != nil {
 		return m, err
 	}
-	time.Sleep(in.Time) // what it gives back of its start must not count in its favour
+	time.Sleep(2 * in.Time) // what it gives back of its start must not count in its favour
 	before, err := readUsage([]*instance{in})
 	if err != nil {
 		return m, err

@@ -13,7 +13,9 @@ import (
 )
 
 const (
-	period   = 2 * time.Second
+	period  = 2 * time.Second
+	startup = 4 * time.Second // lengthens the first period, in which a node joins and its first clients come
+
 	connSize = 8 << 10   // about what a closed TLS connection leaves behind
 	calm     = 512 << 10 // less garbage in a period is no burst
 
@@ -35,11 +37,11 @@ func Run(ctx context.Context, conns func() int) {
 		return usage{allocated: samples[0].Value.Uint64(), live: samples[1].Value.Uint64(), conns: conns()}
 	}
 	var b burst // the start of the process is the first
-	for {
+	for wait := startup + ticks.Until(period); ; wait = ticks.Until(period) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(ticks.Until(period)):
+		case <-time.After(wait):
 		}
 		if b.endsWith(read()) {
 			runtime.GC() // what is in a sync.Pool survives one collection

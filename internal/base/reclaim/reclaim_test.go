@@ -36,6 +36,18 @@ func TestOnlyTheEndOfABurstCounts(t *testing.T) {
 	}
 }
 
+func TestCollectsOnlyAfterTheStartup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var looks atomic.Int32
+		go Run(t.Context(), func() int { looks.Add(1); return 0 })
+		time.Sleep(startup - time.Millisecond)
+		early := looks.Load()
+		if time.Sleep(period + time.Second); early != 0 || looks.Load() == 0 {
+			t.Errorf("%d periods ended during the startup and %d in all, want none and some", early, looks.Load())
+		}
+	})
+}
+
 func TestCollectsWhenClientsHaveGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var conns atomic.Int32
