@@ -26,7 +26,7 @@ var (
 	notAlone   = refusal{single, "stands alone", "cluster_key and peers"}
 	alone      = refusal{survivor, "needs a quorum", "start the other node, or see cluster recover"}
 	noLeader   = refusal{leaderless, "no quorum", "1 of 3 voters are alive"}
-	newLevel   = refusals{{mixed, "state level 7 is needed", "see penctl cluster"}}
+	newLevel   = refusals{{mixed, "state level 8 is needed", "see penctl cluster"}}
 	inCluster  = refusals{{single, "only in a cluster", "cluster NAME"}}
 )
 
@@ -83,9 +83,9 @@ var keywordRows = []keywordRow{
 	{add: "health_user ann", change: "health_user bob", with: "health postgres"},
 	{add: "health_database app", change: "health_database shop", with: "health postgres"},
 	{add: "health_password_file $DIR/a.txt", change: "health_password_file $DIR/b.txt", with: "health redis", fileOnly: true},
-	{add: "single_primary", change: "no single_primary", with: "health redis primary", except: newLevel},
-	{add: "retries 3", change: "retries 4", except: newLevel},
-	{add: "on_down_after 30", change: "on_down_after 20", except: newLevel},
+	{add: "single_primary", change: "no single_primary", with: "health redis primary"},
+	{add: "retries 3", change: "retries 4"},
+	{add: "on_down_after 30", change: "on_down_after 20"},
 	{add: "on_down keep", change: "on_down close"},
 	{add: "on_down reset", change: "on_down close", with: withChecks},
 
@@ -134,11 +134,11 @@ var keywordRows = []keywordRow{
 	{add: "respond 404", change: "respond 410", with: "http"},
 	{add: "respond 200 a b", change: "respond 200 c", with: "http"},
 	{add: "header request set A $client_cert", change: "header request set B :$client_cert:", with: "http"},
-	{add: "header request set A $client_cert_dn", change: "header request set B $client_cert_dn", with: "http", except: newLevel},
+	{add: "header request set A $client_cert_dn", change: "header request set B $client_cert_dn", with: "http"},
 	{add: "route a* a", change: "route *b*/b b strip", with: "http / " + withOthers},
 	{add: "maintenance", change: "maintenance except 1", with: "http / " + withLists},
-	{add: "client_from X-Forwarded-For 1", change: "client_from X-Real-IP 1", with: "http / " + withLists, except: newLevel},
-	{add: "request_rate 700/10 count", change: "request_rate 800/10", with: "http", except: newLevel},
+	{add: "client_from X-Forwarded-For 1", change: "client_from X-Real-IP 1", with: "http / " + withLists},
+	{add: "request_rate 700/10 count", change: "request_rate 800/10", with: "http"},
 	{add: "cookie a", change: "cookie b", with: "http"},
 	{add: "cookie_attributes SameSite=None Path=/a", change: "cookie_attributes Max-Age=60", with: "http / cookie a"},
 	{add: "header request set A b c", change: "header response add A d", with: "http"},
@@ -158,19 +158,19 @@ var keywordRows = []keywordRow{
 	{add: "ssl_ca_file $DIR/a.pem", change: "ssl_ca_file $DIR/b.pem", with: withTLS},
 	{add: "ssl_ca_path $DIR/a", change: "ssl_ca_path $DIR/b", with: withTLS},
 	{add: "ssl_client_certificate require", change: "ssl_client_certificate request", with: withTLS + " / ssl_ca_file $DIR/b.pem"},
-	{add: "ssl_crl_file $DIR/a.crl", change: "ssl_crl_file $DIR/b.crl", with: withTLS + " / ssl_ca_path $DIR/cas / ssl_client_certificate require", except: newLevel},
+	{add: "ssl_crl_file $DIR/a.crl", change: "ssl_crl_file $DIR/b.crl", with: withTLS + " / ssl_ca_path $DIR/cas / ssl_client_certificate require"},
 	{add: "ssl_ocsp_response $DIR/a.txt", change: "ssl_ocsp_response $DIR/b.txt", with: withTLS},
 	{add: "ssl_alpn http/1.1", change: "ssl_alpn h2", with: withTLS},
 	{add: "ssl_ciphers ECDHE-ECDSA-AES128-GCM-SHA256", change: "ssl_ciphers ECDHE-ECDSA-AES256-GCM-SHA384", with: withTLS},
 	{add: "ssl_option no_tlsv1.2", change: "ssl_option no_tlsv1.3", with: withTLS},
 	{add: "acme a.test", change: "acme b.test c.test", with: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir"},
-	{add: "acme *.a.test", change: "acme *.b.test b.test", with: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir / " + withHook, except: newLevel},
-	{add: withHook, change: "acme_dns exec /bin/false", fileOnly: true, except: newLevel},
-	{add: "acme_dns rfc2136 127.0.0.1:1", change: "acme_dns rfc2136 [::1]:1", with: "acme_dns_key_file $DIR/a.tsig", except: newLevel},
-	{add: "acme_dns_key_file $DIR/a.tsig", change: "acme_dns_key_file $DIR/b.tsig", fileOnly: true, except: newLevel},
-	{add: "acme_dns_domains a.test", change: "acme_dns_domains b.test c.test", except: newLevel},
-	{add: "acme_dns_delay 7", change: "acme_dns_delay 8", except: newLevel},
-	{add: "acme_eab_file $DIR/a.eab", change: "acme_eab_file $DIR/b.eab", fileOnly: true, except: newLevel},
+	{add: "acme *.a.test", change: "acme *.b.test b.test", with: "acme_account a@a.test / acme_server https://127.0.0.1:1/dir / " + withHook},
+	{add: withHook, change: "acme_dns exec /bin/false", fileOnly: true},
+	{add: "acme_dns rfc2136 127.0.0.1:1", change: "acme_dns rfc2136 [::1]:1", with: "acme_dns_key_file $DIR/a.tsig"},
+	{add: "acme_dns_key_file $DIR/a.tsig", change: "acme_dns_key_file $DIR/b.tsig", fileOnly: true},
+	{add: "acme_dns_domains a.test", change: "acme_dns_domains b.test c.test"},
+	{add: "acme_dns_delay 7", change: "acme_dns_delay 8"},
+	{add: "acme_eab_file $DIR/a.eab", change: "acme_eab_file $DIR/b.eab", fileOnly: true},
 	{add: "acme_account a@a.test", change: "acme_account b@a.test"},
 	{add: "acme_server https://127.0.0.1:1/a", change: "acme_server https://127.0.0.1:1/b"},
 	{add: "acme_ca_file $DIR/a.pem", change: "acme_ca_file $DIR/b.pem"},
@@ -257,7 +257,7 @@ var commandRows = []commandRow{
 	{before: "cluster drain $SELF", do: "cluster undrain $SELF", check: drained(false), except: refusals{notAlone}},
 	{do: "cluster drain $SELF check", want: "cannot be switched off yet: it holds the addresses", except: refusals{notAlone, {leaderless, "cannot be switched off yet", "no other node"}}},
 	{do: "cluster close $SELF", want: "closed 0", except: refusals{notAlone, {anyMember &^ leaderless, "is not draining", "cluster transfer"}}}, // test/cluster has connections for a drain
-	{do: "cluster level", want: "state level 7", except: refusals{notAlone, {mixed, "knows up to 6", "until all nodes know"}}},
+	{do: "cluster level", want: "state level 8", except: refusals{notAlone, {mixed, "knows up to 7", "until all nodes know"}}},
 	{do: "cluster takeover", want: "holds the address already", except: refusals{notAlone, {quorum | mixed, "there is a quorum", "cluster transfer"}, {leaderless, "one of two voters", "start the others"}}},
 	// The previous release would need a real address as a successor: see the rolling upgrade of test/cluster.
 	{do: "cluster transfer $SELF force", check: holds(true), except: refusals{notAlone, alone, noLeader}},

@@ -34,9 +34,10 @@ var (
 	Release120 = Release{Version: "1.2.0", Commit: "e2186bc161ae7acfa6ceb8c51bbe4063e4652357", Level: 4}
 	Release130 = Release{Version: "1.3.0", Commit: "f3ffe2eba47881fadcbbb1f5e884551c99ca1301", Level: 5}
 	Release140 = Release{Version: "1.4.0", Commit: "6409db62edf637134e2751dd7347189158450673", Level: 6}
+	Release150 = Release{Version: "1.5.0", Commit: "a4a76daf72db3dfcace17c0b44d43e6264e2250a", Level: 7}
 
 	// Releases has all of them, the oldest first.
-	Releases = []Release{Release100, Release110, Release120, Release130, Release140}
+	Releases = []Release{Release100, Release110, Release120, Release130, Release140, Release150}
 	// LastRelease is the newest.
 	LastRelease = Releases[len(Releases)-1]
 )
