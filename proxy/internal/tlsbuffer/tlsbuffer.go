@@ -1,17 +1,16 @@
 // Package tlsbuffer lets TLS connections share their input buffers. Package tls keeps one for each
 // connection, which grows to 40 KiB with the first large records and never shrinks.
 //
-// No API reaches that buffer, so it is found by reflection. With a release of Go that has no such
-// field, connections keep their buffers, and this package's test fails.
+// No API reaches that buffer, so it is found by reflection. With a release of Go whose package tls
+// has not been read for that, connections keep their buffers.
 package tlsbuffer
 
 import (
 	"bytes"
 	"crypto/tls"
 	"errors"
+	"io"
 	"os"
-	"reflect"
-	"unsafe"
 )
 
 const (
@@ -21,20 +20,14 @@ const (
 
 var records, handshake = bufferField("rawInput"), bufferField("hand")
 
-// bufferField returns the accessor of a buffer in tls.Conn. That returns nil if there is none.
-func bufferField(name string) func(*tls.Conn) *bytes.Buffer {
-	f, ok := reflect.TypeFor[tls.Conn]().FieldByName(name)
-	if !ok || len(f.Index) != 1 || f.Type != reflect.TypeFor[bytes.Buffer]() {
-		return func(*tls.Conn) *bytes.Buffer { return nil }
-	}
-	return func(c *tls.Conn) *bytes.Buffer { return (*bytes.Buffer)(unsafe.Add(unsafe.Pointer(c), f.Offset)) }
-}
+func noBuffer(*tls.Conn) *bytes.Buffer { return nil }
 
 // A Pool has the spare buffers of one goroutine. The zero value is ready.
 type Pool struct{ spare []bytes.Buffer }
 
 // Read reads from c until b is full or there is an error, such as a timeout for lack of data. After
-// a timeout, c keeps a buffer only for an incomplete record. No other goroutine may use c meanwhile.
+// a timeout or EOF, c keeps a buffer only for an incomplete record. No other goroutine may use c
+// meanwhile.
 func (p *Pool) Read(c *tls.Conn, b []byte) (n int, err error) {
 	in := records(c)
 	if in != nil && in.Cap() == 0 {
@@ -44,7 +37,7 @@ func (p *Pool) Read(c *tls.Conn, b []byte) (n int, err error) {
 		m, err = c.Read(b[n:])
 	}
 	// In every other case, an empty buffer may still back plaintext that c has not returned.
-	if errors.Is(err, os.ErrDeadlineExceeded) {
+	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.EOF) {
 		p.takeIfEmpty(in)
 		if messages := handshake(c); messages != nil && messages.Len() == 0 {
 			*messages = bytes.Buffer{}

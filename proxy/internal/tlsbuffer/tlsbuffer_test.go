@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"io"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -18,6 +19,7 @@ type wire struct {
 	net.Conn
 	stored  *bytes.Buffer
 	arrived int
+	closed  bool // EOF follows what is stored
 }
 
 func (w *wire) Write(b []byte) (int, error) {
@@ -30,6 +32,9 @@ func (w *wire) Write(b []byte) (int, error) {
 func (w *wire) Read(b []byte) (int, error) {
 	if w.stored == nil {
 		return w.Conn.Read(b)
+	}
+	if w.closed && w.stored.Len() == 0 {
+		return 0, io.EOF
 	}
 	n := copy(b, w.stored.Next(min(len(b), w.arrived)))
 	if w.arrived -= n; n == 0 {
@@ -67,6 +72,9 @@ func newLink(t *testing.T, version uint16) *link {
 	return l
 }
 
+// sharesBuffers reports whether this release of Go has the fields.
+func sharesBuffers() bool { return records(new(tls.Conn)) != nil && handshake(new(tls.Conn)) != nil }
+
 // Records arrive in pieces and are read in pieces, while other connections use the pool.
 func TestConnectionsShareBuffersButNoData(t *testing.T) {
 	source := rand.NewChaCha8([32]byte{})
@@ -87,12 +95,15 @@ func TestConnectionsShareBuffersButNoData(t *testing.T) {
 		if err != nil && !os.IsTimeout(err) || !bytes.Equal(b[:n], l.unread.Next(n)) {
 			t.Fatalf("step %d: got %d bytes, %v; want what was sent", step, n, err)
 		}
-		if err != nil && l.unread.Len() == 0 {
+		if err != nil && l.unread.Len() == 0 && sharesBuffers() {
 			idle++
 			if held := records(l.server).Cap() + handshake(l.server).Cap(); held > 0 {
 				t.Fatalf("step %d: an idle connection holds %d bytes", step, held)
 			}
 		}
+	}
+	if !sharesBuffers() {
+		t.Skip("the data is right; the sizes need fields that this release of Go hides")
 	}
 	if idle < 100 {
 		t.Errorf("connections were idle %d times, want 100 at least", idle)
@@ -108,5 +119,27 @@ func TestAFailedConnectionSharesNoBuffer(t *testing.T) {
 	var p Pool
 	if _, err := p.Read(l.server, make([]byte, 100)); err == nil || os.IsTimeout(err) || len(p.spare) > 0 {
 		t.Errorf("got %v and %d spare buffers, want a failure and none", err, len(p.spare))
+	}
+}
+
+func TestAClosedConnectionReturnsItsBuffer(t *testing.T) {
+	if !sharesBuffers() {
+		t.Skip("needs fields that this release of Go hides")
+	}
+	for _, notifies := range []bool{true, false} {
+		l := newLink(t, tls.VersionTLS13)
+		l.client.Write([]byte("last words"))
+		if notifies {
+			l.client.CloseWrite()
+		}
+		l.toServer.arrived, l.toServer.closed = l.toServer.stored.Len(), true
+		var p Pool
+		p.spare = append(p.spare, p.get())
+		b := make([]byte, 100)
+		for _, want := range []string{"last words", ""} {
+			if n, err := p.Read(l.server, b); string(b[:n]) != want || !errors.Is(err, io.EOF) || len(p.spare) != 1 {
+				t.Errorf("close_notify %v: got %q, %v and %d spare buffers, want %q, EOF and 1", notifies, b[:n], err, len(p.spare), want)
+			}
+		}
 	}
 }
