@@ -24,3 +24,14 @@ func TestAClientOutwaitsARestart(t *testing.T) {
 		t.Errorf("got %d paused and refusals %v, want 1 and none", st.Paused, st.Refused)
 	}
 }
+
+func TestAClientThatLeavesAPauseIsLoggedAsSuch(t *testing.T) {
+	needNativeSockets(t)
+	s := newTestProxy(t, Options{patience: time.Minute}, filepath.Join(t.TempDir(), "s"))
+	records := &seen{t: t}
+	s.SetHooks(Hooks{OnClose: records.visit})
+	c := s.dial()
+	eventually(t, "the client pauses", func() bool { return s.Stats("").Paused == 1 })
+	resetConn(c)
+	records.ends(ClientLeft)
+}

@@ -55,7 +55,7 @@ func (l *loop) reportClosed(c *conn, a *accessInfo) {
 	if a.cause == causeUnset {
 		a.cause = c.cause()
 	}
-	if c.phase < phaseOpen || c.server == nil {
+	if !c.isPastConnect() || c.server == nil {
 		a.received += c.half[clientSide].read
 	}
 	if l.onClose != nil {
@@ -81,19 +81,30 @@ func (l *loop) endTraces(c *conn) {
 func (c *conn) servedBy() (*frontend, *backend.Server) { return c.frontend, c.server }
 
 // cause derives from the state of c why it ends.
-func (c *conn) cause() Cause {
+func (c *conn) cause() Cause { return phases[c.phase].cause(c) }
+
+// sessionCause is cause for an HTTP/2 client.
+func (c *conn) sessionCause() Cause {
+	if c.half[clientSide].is(readFailed | writeFailed) {
+		return ClientReset
+	}
+	return ClientClosed
+}
+
+// connectCause is cause for a connection on its way to a server: none was left, or the client has gone.
+func (c *conn) connectCause() Cause {
+	if c.server == nil {
+		return causeOfSelection(&c.selection)
+	}
+	return ClientLeft
+}
+
+// relayCause is cause for a connection that isPastConnect.
+func (c *conn) relayCause() Cause {
 	d, u := &c.half[clientSide], &c.half[serverSide]
 	switch {
-	case c.phase == phaseProxyHeader, c.phase == phaseHandshake, c.phase == phaseDummyPage, c.phase == phaseRequest, c.phase == phaseClientHello, c.phase == phaseNoSlot:
-		return ClientLeft
-	case c.phase == phaseMultiplexed && d.is(readFailed|writeFailed):
-		return ClientReset
-	case c.phase == phaseMultiplexed:
-		return ClientClosed
 	case c.server == nil:
 		return causeOfSelection(&c.selection)
-	case c.phase < phaseOpen:
-		return ClientLeft
 	case u.flags&(readFailed|writeFailed) != 0:
 		return ServerReset
 	case d.flags&(readFailed|writeFailed) != 0:

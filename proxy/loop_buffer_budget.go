@@ -97,7 +97,7 @@ func (l *loop) measureBuffers() (blocked []blockedConn, total int64) {
 	heldSince := make(map[connRef]tick, len(l.buffers.heldSince))
 	l.conns.all(func(c *conn) {
 		d, bytes := &c.half[clientSide], l.heldBy(c)
-		if c.relaysStream() && (bytes > 0 || d.is(hadBuffers) || c.lastActive >= since) {
+		if c.holdsStream() && (bytes > 0 || d.is(hadBuffers) || c.lastActive >= since) {
 			if inSockets := l.measureSockets(c); bytes > 0 || inSockets >= tightBuffer {
 				bytes += inSockets
 			}
@@ -113,11 +113,6 @@ func (l *loop) measureBuffers() (blocked []blockedConn, total int64) {
 	})
 	l.buffers.heldSince = heldSince
 	return blocked, total
-}
-
-// relaysStream reports whether data that c has relayed may wait in its sockets.
-func (c *conn) relaysStream() bool {
-	return c.phase >= phaseOpen && c.phase < phaseFlow || c.phase == phaseMultiplexed || c.phase == phaseRequest
 }
 
 // measureSockets returns what c's sockets hold, and notes how far they have grown.

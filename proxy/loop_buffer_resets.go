@@ -28,7 +28,7 @@ type blockedConn struct {
 // stalledFor returns blockedConn.stalled for c, which holds bytes and has held some since that tick.
 func (l *loop) stalledFor(c *conn, bytes int, since tick) time.Duration {
 	switch {
-	case c.relaysStream():
+	case c.holdsStream():
 		moved := l.lastProgress(c)
 		earned := min(time.Duration(moved-min(since, moved))*tickLength, maxReaderPause)
 		return max(time.Duration(l.tick-moved)*tickLength-earned, progressing)

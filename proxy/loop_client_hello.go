@@ -26,7 +26,7 @@ func (l *loop) awaitClientHello(c *conn, addrs proxyproto.Addrs, early []byte) {
 	}
 	c.phase, c.lastActive = phaseClientHello, l.tick
 	l.hellos[c.index] = awaitedHello{addrs: addrs}
-	l.wheel.add(&l.conns, c, c.deadline())
+	l.wheel.add(&l.conns, c, l.deadline(c))
 	l.keepPartialHeader(c, copy(l.buf, early))
 	l.readClientHello(c)
 }

@@ -36,31 +36,6 @@ type half struct {
 	read           uint64       // bytes read from here since the last countTraffic
 }
 
-type phase uint8
-
-const (
-	phaseFree        phase = iota
-	phaseProxyHeader       // waits for the PROXY header
-	phaseHandshake         // has no server: TLS with the client, see handshake
-	phaseClientHello       // has no server: waits for the TLS server name
-	phaseChallenge         // has no server: waits for an ACME challenge lookup
-	phaseRequest           // has no server: waits for the head of the first request
-	phaseMultiplexed       // has no server: an HTTP/2 client, see loopSession
-	phaseNoSlot            // has no server: a stream that waits for a connection slot
-	phaseNoFiles           // waits for a descriptor to connect with, or for another loop, see makeRoom
-	phaseBacklogFull       // waits for room in the backlog of a server on a Unix socket
-	phaseDummyPage         // has no server: waits for client data, see dummyPage
-	phaseQueued            // has no server: waits in the queue for a free one
-	phasePaused            // has no server: waits for one that has just failed
-	phaseConnecting
-	phaseServerHandshake // TLS with the server
-	phaseOpen
-	phaseClosing    // one side failed; its buffered data is still delivered
-	phaseLastAnswer // pen sends its own HTTP response, see sendLastAnswer
-	phaseFlow       // UDP: has only a socket to the server, see flow
-	phasePromoted   // has no sockets: the kernel relays it, see promotedConn
-)
-
 // isOpen reports whether c is a TCP connection whose data is relayed, here or by the kernel.
 func (c *conn) isOpen() bool { return c.phase == phaseOpen || c.phase == phasePromoted }
 
@@ -122,10 +97,6 @@ func (l *loop) watch(c *conn, side int) sock.Errno {
 
 // handleEvent deals with what epoll reports of one side of a connection.
 func (l *loop) handleEvent(c *conn, side int, events sock.Events) {
-	if c.phase == phaseFlow {
-		l.relayReplies(c)
-		return
-	}
 	h := &c.half[side]
 	if events&(sock.Readable|sock.PeerEnded|sock.HungUp|sock.Failed|sock.Urgent) != 0 {
 		h.flags |= readable
@@ -141,56 +112,5 @@ func (l *loop) handleEvent(c *conn, side int, events sock.Events) {
 			h.flags |= hasUrgentData
 		}
 	}
-	switch {
-	case c.phase == phaseLastAnswer:
-		l.continueLastAnswer(c)
-	case c.phase >= phaseOpen:
-		if events&sock.Writable != 0 {
-			h.flags |= writable
-		}
-		if events&(sock.Failed|sock.HungUp) != 0 && h.is(readEnded) {
-			l.peerGone(c, side)
-		}
-		if events&sock.PeerEnded != 0 && side == clientSide && c.phase == phaseOpen {
-			if t := l.deadline(c); t != 0 {
-				l.wheel.add(&l.conns, c, t) // the server may be silent, see onSilence
-			}
-		}
-		l.relay(c)
-	case c.phase == phaseMultiplexed:
-		if events&sock.Writable != 0 {
-			h.flags |= writable
-		}
-		l.markDirty(l.sessions[c.index])
-	case c.phase == phaseHandshake, c.phase == phaseServerHandshake && side == serverSide:
-		l.continueHandshake(l.handshakes[c.index])
-	case c.phase == phaseProxyHeader && events&sock.Failed == 0:
-		l.readProxyHeader(c)
-	case c.phase == phaseClientHello:
-		l.readClientHello(c)
-	case c.phase == phaseRequest:
-		l.readFirstRequest(c)
-	case c.phase == phaseDummyPage:
-		l.sendDummyPage(c, 0)
-	case c.phase == phaseQueued:
-		if events&(sock.PeerEnded|sock.HungUp|sock.Failed) != 0 {
-			l.abandonQueue(c)
-		}
-	case side == clientSide:
-		if events&sock.Failed != 0 && h.read == 0 && !sock.HasInput(h.fd) {
-			l.close(c) // the client left before it had a server, and sent nothing
-		}
-	case events&(sock.Failed|sock.HungUp) != 0:
-		l.connectError(c, sock.Error(h.fd))
-	case events&sock.Writable != 0:
-		l.connected(c)
-	}
-}
-
-// peerGone handles an error or hang-up on a side that has already sent EOF: it can no longer be
-// written to. A hang-up caused by our own shutdown is no failure.
-func (l *loop) peerGone(c *conn, side int) {
-	if h := &c.half[side]; !c.half[1-side].is(endForwarded) || sock.Error(h.fd) != 0 {
-		h.flags |= readFailed | writeFailed
-	}
+	phases[c.phase].onEvent(l, c, side, events)
 }

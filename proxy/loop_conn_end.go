@@ -13,31 +13,16 @@ func (l *loop) flushAndClose(c *conn, why Cause) {
 		return // it has until the process ends, see endSession
 	}
 	l.setCause(c, why)
-	between := c.half[clientSide].is(speaksHTTP) && l.isBetweenRequests(c)
-	switch c.phase {
-	case phaseOpen:
-		if c.half[clientSide].is(isStream | isIdler) {
-			l.abort(c)
-			return
-		}
-	case phaseMultiplexed:
-		l.endSession(l.sessions[c.index], why)
-		return
-	case phaseRequest:
-		if between {
-			c.half[clientSide].sendCloseNotify()
-			l.close(c)
-		} else {
-			l.abort(c)
-		}
-		return
-	case phaseDummyPage, phaseLastAnswer:
-		l.close(c) // pen is the server, and has nothing more to say
-		return
-	default:
+	phases[c.phase].end(l, c, why)
+}
+
+// endRelay is flushAndClose for an open connection.
+func (l *loop) endRelay(c *conn) {
+	if c.half[clientSide].is(isStream | isIdler) {
 		l.abort(c)
 		return
 	}
+	between := c.half[clientSide].is(speaksHTTP) && l.isBetweenRequests(c)
 	for side := range c.half {
 		if h := &c.half[side]; !h.is(readEnded) {
 			h.flags |= readEnded
@@ -93,7 +78,7 @@ func (l *loop) closeWhenFlushed(c *conn) {
 		l.lingerAfterAnswer(c)
 		return
 	}
-	if !waits || !l.hasProgress(c) && l.tick >= c.deadline() {
+	if !waits || !l.hasProgress(c) && l.tick >= l.deadline(c) {
 		l.abort(c)
 		return
 	}
@@ -146,37 +131,14 @@ func (l *loop) close(c *conn) {
 		l.dropCandidate(c)
 	case c.half[clientSide].is(isIdler):
 		l.closeIdler(c)
-	case c.phase == phasePromoted:
-		l.closePromoted(c)
-	case l.isPublished(c):
-		l.closePublishedFlow(c)
 	}
-	if c.phase == phaseHandshake || c.phase == phaseServerHandshake {
-		l.forgetHandshake(l.handshakes[c.index])
-	}
+	rules := &phases[c.phase]
+	rules.settle(l, c)
 	l.countTraffic(c)
 	if a := l.accessInfos.at(c.index); a != nil {
 		l.reportClosed(c, a)
 	}
-	switch {
-	case c.phase == phaseProxyHeader:
-		f.awaitingHeader.Add(-1)
-	case c.phase == phaseClientHello:
-		l.forgetClientHello(c)
-	case c.phase == phaseMultiplexed:
-		l.closeSession(c)
-	case c.phase == phaseQueued:
-		l.leaveQueue(c)
-	case c.server == nil:
-	case c.phase >= phaseOpen:
-		l.onServerData(c)
-		f.backend.Release(c.server)
-	default:
-		f.backend.Cancel(c.server)
-	}
-	if c.phase == phaseFlow {
-		l.releaseBuffer(c)
-	}
+	rules.release(l, c)
 	l.uncountClient(c)
 	if c.half[clientSide].is(speaksHTTP) {
 		l.closeServerHalf(c)
@@ -216,6 +178,14 @@ func (l *loop) close(c *conn) {
 		l.engine.connClosed()
 	}
 	l.requestAccept(f)
+}
+
+// uncountServer takes a connection that isPastConnect off its server's counts.
+func (l *loop) uncountServer(c *conn) {
+	if c.server != nil {
+		l.onServerData(c)
+		c.frontend.backend.Release(c.server)
+	}
 }
 
 // closeHalf closes the descriptor of a half.

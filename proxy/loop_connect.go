@@ -55,6 +55,23 @@ func (l *loop) pause(c *conn) bool {
 	return true
 }
 
+func (l *loop) pauseDeadline(c *conn) tick {
+	return c.lastActive + ticks(c.selection.Pause(c.frontend.settings.Load()))
+}
+
+func (l *loop) endPause(c *conn) {
+	c.phase = phaseConnecting
+	l.connectNext(c)
+}
+
+// onWaitingEvent handles an event of a client that is not read until it has a server. What it has
+// sent is delivered then, even if it has gone.
+func (l *loop) onWaitingEvent(c *conn, _ int, events sock.Events) {
+	if d := &c.half[clientSide]; events&sock.Failed != 0 && d.read == 0 && !sock.HasInput(d.fd) {
+		l.close(c)
+	}
+}
+
 // dial starts a connect to c.server. It returns false if that failed at once: the failure has been
 // recorded, and the caller must try the next server.
 func (l *loop) dial(c *conn) bool {
@@ -89,6 +106,49 @@ func (l *loop) dial(c *conn) bool {
 	}
 	l.wheel.add(&l.conns, c, l.deadline(c))
 	return true
+}
+
+func (l *loop) onConnectEvent(c *conn, side int, events sock.Events) {
+	switch {
+	case side == clientSide:
+		l.onWaitingEvent(c, side, events)
+	case events&(sock.Failed|sock.HungUp) != 0:
+		l.connectError(c, sock.Error(c.half[serverSide].fd))
+	case events&sock.Writable != 0:
+		l.connected(c)
+	}
+}
+
+func (l *loop) connectDeadline(c *conn) tick {
+	return c.lastActive + ticks(c.selection.ConnectTimeout(c.frontend.settings.Load()))
+}
+
+func (l *loop) onConnectTimeout(c *conn) { l.connectFailed(c, syscall.ETIMEDOUT) }
+
+// cancelConnect gives back the reservation at a server that c has not reached.
+func (l *loop) cancelConnect(c *conn) {
+	if c.server != nil {
+		c.frontend.backend.Cancel(c.server)
+	}
+}
+
+// onNoFilesTimer dials again, until `timeout` is over. The wait is not the server's fault.
+func (l *loop) onNoFilesTimer(c *conn) {
+	if l.tick < c.lastActive+ticks(backend.ConnectTimeout(c.frontend.settings.Load())) {
+		l.redial(c)
+		return
+	}
+	l.closeForResources(c)
+}
+
+// onBacklogTimer dials again, until the wait counts as a failed connect.
+func (l *loop) onBacklogTimer(c *conn) {
+	if l.tick < l.connectDeadline(c) {
+		l.redial(c)
+		return
+	}
+	c.frontend.backend.Failed(c.server, syscall.EAGAIN, l.stateTime)
+	l.connectNext(c)
 }
 
 // redial is dial for a connection in phaseNoFiles or phaseBacklogFull. Its timeout goes on.

@@ -12,11 +12,11 @@ func (l *loop) startDummyPage(c *conn, early int) {
 		l.closeWithCause(c, ClientDenied)
 		return
 	}
-	if t := c.deadline(); t != 0 {
-		l.wheel.add(&l.conns, c, t)
-	}
+	l.resetTimer(c)
 	l.sendDummyPage(c, early)
 }
+
+func (l *loop) continueDummyPage(c *conn) { l.sendDummyPage(c, 0) }
 
 // sendDummyPage sends the page and closes, if the client has sent something. Available input is
 // read first: unread data would turn the close into a reset, which could discard the page.

@@ -233,7 +233,7 @@ func (l *loop) placeFlow(r *FlowRecord, ln *listener, f *frontend, v *backend.Se
 		l.close(c)
 		return nil
 	}
-	l.wheel.add(&l.conns, c, c.deadline())
+	l.wheel.add(&l.conns, c, l.deadline(c))
 	return c
 }
 

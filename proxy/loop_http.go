@@ -116,6 +116,31 @@ func (l *loop) readFirstRequest(c *conn) {
 	}
 }
 
+// requestDeadline returns when onRequestTimer is due.
+func (l *loop) requestDeadline(c *conn) tick {
+	if head := l.headDeadline(l.http.at(c.index)); head != 0 {
+		return head
+	}
+	return c.lastActive + ticks(serverlessTimeout(c.frontend.settings.Load())) // see leaveIfIdle
+}
+
+// onRequestTimer ends a client without a server whose head is late, or which begins none.
+func (l *loop) onRequestTimer(c *conn) {
+	if !l.onHeadTimer(c) && l.isLate(c) {
+		l.endIdle(c)
+	}
+}
+
+// endServerless is flushAndClose for a client in phaseRequest.
+func (l *loop) endServerless(c *conn) {
+	if !l.isBetweenRequests(c) {
+		l.abort(c)
+		return
+	}
+	c.half[clientSide].sendCloseNotify()
+	l.close(c)
+}
+
 // dispatchFirstRequest parses in and, once the first head is complete, routes c and selects a
 // server.
 func (l *loop) dispatchFirstRequest(c *conn, h *httpState, in []byte) {

@@ -65,6 +65,14 @@ func (l *loop) switchToHTTP2(c *conn, h *httpState, in []byte) {
 	l.openSession(c, from, from.arrival.terms.wire.forwarded, addrs, in)
 }
 
+// onSessionEvent handles an event of an HTTP/2 client.
+func (l *loop) onSessionEvent(c *conn, side int, events sock.Events) {
+	if events&sock.Writable != 0 {
+		c.half[side].flags |= writable
+	}
+	l.markDirty(l.sessions[c.index])
+}
+
 // markDirty schedules serveSession for the end of the turn. So the responses that arrive in one turn
 // leave in one write, and the protocol is never entered from within itself.
 func (l *loop) markDirty(s *loopSession) {
@@ -217,17 +225,18 @@ func (l *loop) closeSession(c *conn) {
 
 // endSession is flushAndClose for an HTTP/2 client. Its streams may finish only if the process ends,
 // which waits a moment for them.
-func (l *loop) endSession(s *loopSession, why Cause) {
+func (l *loop) endSession(c *conn, why Cause) {
+	s := l.sessions[c.index]
 	s.protocol.StopAccepting()
 	if why == ShutDown && !s.protocol.Idle() {
 		l.markDirty(s)
 		return
 	}
 	if l.sendFrames(s); s.protocol.Idle() {
-		s.conn.half[clientSide].sendCloseNotify()
-		l.close(s.conn)
+		c.half[clientSide].sendCloseNotify()
+		l.close(c)
 	} else {
-		l.abort(s.conn)
+		l.abort(c)
 	}
 }
 

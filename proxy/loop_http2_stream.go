@@ -94,7 +94,7 @@ func (l *loop) retryAdmission(c *conn) {
 		l.wheel.add(&l.conns, c, l.deadline(c))
 		return
 	}
-	h.session.stopWaiting(stream)
+	l.stopAwaitingSlot(c)
 	l.wheel.remove(&l.conns, c)
 	if c.phase = phaseConnecting; !admitted {
 		l.refuseRequest(c, to, why)
@@ -106,9 +106,10 @@ func (l *loop) retryAdmission(c *conn) {
 	l.sendRequest(c, h, h.prepare(to, out))
 }
 
-func (s *loopSession) stopWaiting(stream *loopStream) {
-	if i := slices.Index(s.waiting, stream); i >= 0 {
-		s.waiting = slices.Delete(s.waiting, i, i+1)
+func (l *loop) stopAwaitingSlot(c *conn) {
+	h := l.http.at(c.index)
+	if i := slices.Index(h.session.waiting, h.loopStream()); i >= 0 {
+		h.session.waiting = slices.Delete(h.session.waiting, i, i+1)
 	}
 }
 
@@ -171,7 +172,7 @@ func (l *loop) abortStream(c *conn) {
 	case a == nil || a.cause != causeUnset:
 	case l.http.at(c.index).stream.Responded():
 		a.cause = Answered
-	case c.phase >= phaseOpen:
+	case c.isPastConnect():
 		a.cause = ClientReset
 	default:
 		a.cause = ClientLeft
@@ -183,9 +184,6 @@ func (l *loop) abortStream(c *conn) {
 func (l *loop) closeStream(c *conn) {
 	h := l.http.at(c.index)
 	s, stream := h.session, h.loopStream()
-	if c.phase == phaseNoSlot {
-		s.stopWaiting(stream)
-	}
 	last := len(s.streams) - 1
 	s.streams[stream.at], s.streams[last].at = s.streams[last], stream.at
 	s.streams[last], s.streams = nil, s.streams[:last]

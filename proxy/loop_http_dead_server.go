@@ -35,7 +35,7 @@ func (l *loop) onAckTimer(c *conn) bool {
 	if h.ackDue == 0 || h.ackDue > l.tick {
 		return false
 	}
-	if h.ackDue = 0; c.phase != phaseOpen || !l.isUnacknowledged(c, h) {
+	if h.ackDue = 0; !l.isUnacknowledged(c, h) {
 		return false
 	}
 	c.frontend.backend.Unacknowledged(c.server, errUnacknowledged, l.stateTime)

@@ -229,7 +229,7 @@ func (l *loop) attachIdle(c *conn, h *httpState, s *serverConn) {
 // handleServerConnEvent deals with what epoll reports of a serverConn.
 func (l *loop) handleServerConnEvent(s *serverConn, events sock.Events) {
 	switch c := s.user; {
-	case s.http2 == nil || c != nil && c.phase < phaseOpen:
+	case s.http2 == nil || c != nil && !c.isPastConnect():
 		l.passServerEvent(s, events)
 	case c != nil && events&^sock.Writable == sock.Readable && !s.isUnix: // a short read will drain it
 		l.serverReads = append(l.serverReads, serverRead{id: s.id})

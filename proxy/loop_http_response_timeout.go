@@ -24,9 +24,7 @@ func (l *loop) onResponseTimer(c *conn) bool {
 	if h.responseDue == 0 || h.responseDue > l.tick {
 		return false
 	}
-	if h.responseDue = 0; c.phase != phaseOpen {
-		return false
-	}
+	h.responseDue = 0
 	if h.ackDue != 0 && l.isUnacknowledged(c, h) { // it may still turn out to be a failed connect
 		h.responseDue = l.tick + 1
 		return false

@@ -81,13 +81,6 @@ func (e *engine) nominateAll(f *frontend) {
 	}
 }
 
-// resetTimer schedules c for its next deadline, if it has one.
-func (l *loop) resetTimer(c *conn) {
-	if t := l.deadline(c); t != 0 {
-		l.wheel.add(&l.conns, c, t)
-	}
-}
-
 // dropCandidate undoes nominate. It must precede closing the sockets.
 func (l *loop) dropCandidate(c *conn) {
 	k := l.promotions.candidates[c.index]

@@ -59,7 +59,7 @@ func (l *loop) promotedDeadline(c *conn) tick {
 	if p.ended != causeUnset {
 		return l.tick
 	}
-	t := earlier(p.read, c.deadline())
+	t := earlier(p.read, l.quietDeadline(c))
 	for side := range p.peers {
 		t = earlier(t, p.peers[side].nextProbe(c.keepalive(side)))
 	}

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"os"
 	"syscall"
 
 	"pen/proxy/internal/proxyproto"
@@ -14,7 +15,7 @@ import (
 // data.
 const proxyHeaderBuf = proxyproto.MaxSize + earlyDataSize
 
-// awaitProxyHeader lets c wait for its header; after proxyHeaderTimeout onTimer rejects it.
+// awaitProxyHeader lets c wait for its header, for proxyHeaderTimeout at most.
 func (l *loop) awaitProxyHeader(c *conn) {
 	f := c.frontend
 	if !f.reserveHeaderWait() {
@@ -22,7 +23,15 @@ func (l *loop) awaitProxyHeader(c *conn) {
 		return
 	}
 	c.phase, c.lastActive = phaseProxyHeader, l.tick
-	l.wheel.add(&l.conns, c, c.deadline())
+	l.wheel.add(&l.conns, c, l.deadline(c))
+	l.readProxyHeader(c)
+}
+
+func (l *loop) onProxyHeaderEvent(c *conn, side int, events sock.Events) {
+	if events&sock.Failed != 0 {
+		l.onWaitingEvent(c, side, events)
+		return
+	}
 	l.readProxyHeader(c)
 }
 
@@ -80,13 +89,17 @@ func (l *loop) reject(c *conn, why Cause, err error) {
 	l.closeWithCause(c, c.frontend.reject(why, c.client))
 }
 
+func (l *loop) rejectLateHeader(c *conn) { l.reject(c, HeaderTimeout, os.ErrDeadlineExceeded) }
+
+func (l *loop) forgetProxyHeader(c *conn) { c.frontend.awaitingHeader.Add(-1) }
+
 // proxyHeaderDone continues with c after its header. early is the data that followed the header.
 func (l *loop) proxyHeaderDone(c *conn, a proxyproto.Addrs, early []byte) {
 	h := &c.half[clientSide]
 	if h.pending != nil {
 		l.dropPending(h)
 	}
-	c.frontend.awaitingHeader.Add(-1)
+	l.forgetProxyHeader(c)
 	c.frontend.protocolHints[expectsProxyHeader].markValid()
 	l.wheel.remove(&l.conns, c)
 	named := a.Known()

@@ -54,6 +54,12 @@ func (l *loop) resumeQueued(c *conn, sel backend.Selection, v *backend.Server) {
 	l.connectNext(c)
 }
 
+func (l *loop) onQueuedEvent(c *conn, _ int, events sock.Events) {
+	if events&(sock.PeerEnded|sock.HungUp|sock.Failed) != 0 {
+		l.abandonQueue(c)
+	}
+}
+
 // abandonQueue resets a queued client that has sent EOF. A half-close cannot be told from a full
 // close, and most such clients are gone.
 func (l *loop) abandonQueue(c *conn) {

@@ -6,6 +6,29 @@ import (
 	"pen/proxy/internal/sock"
 )
 
+// onRelayEvent handles an event of a connection that has both its sockets.
+func (l *loop) onRelayEvent(c *conn, side int, events sock.Events) {
+	h := &c.half[side]
+	if events&sock.Writable != 0 {
+		h.flags |= writable
+	}
+	if events&(sock.Failed|sock.HungUp) != 0 && h.is(readEnded) {
+		l.peerGone(c, side)
+	}
+	if events&sock.PeerEnded != 0 && side == clientSide && c.phase == phaseOpen {
+		l.resetTimer(c) // the server may be silent, see onSilence
+	}
+	l.relay(c)
+}
+
+// peerGone handles an error or hang-up on a side that has already sent EOF: it can no longer be
+// written to. A hang-up caused by our own shutdown is no failure.
+func (l *loop) peerGone(c *conn, side int) {
+	if h := &c.half[side]; !c.half[1-side].is(endForwarded) || sock.Error(h.fd) != 0 {
+		h.flags |= readFailed | writeFailed
+	}
+}
+
 // relay moves data in both directions as far as possible, and then handles EOF and errors. For
 // half-close and tcp_fastclose see loop_half_close.go.
 func (l *loop) relay(c *conn) {

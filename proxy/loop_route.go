@@ -53,7 +53,7 @@ func (l *loop) routeRequest(c *conn, h *httpState, out []byte) bool {
 func (l *loop) awaitChallenge(c *conn, h *httpState, token string) {
 	l.setCause(c, ACMEChallenge)
 	c.phase, c.lastActive = phaseChallenge, l.tick
-	l.wheel.add(&l.conns, c, c.deadline())
+	l.wheel.add(&l.conns, c, l.deadline(c))
 	post, entry, client := l.posterFor(c), h.entry, c.client
 	l.engine.work.Go(func() {
 		response := l.engine.challenges.answer(l.engine.workCtx, entry, client, token)

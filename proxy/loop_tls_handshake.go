@@ -64,6 +64,14 @@ func (l *loop) runHandshake(c *conn, h *handshake) {
 	l.continueHandshake(h)
 }
 
+func (l *loop) onHandshakeEvent(c *conn, side int, events sock.Events) {
+	if h := l.handshakes[c.index]; side == h.side {
+		l.continueHandshake(h)
+	} else {
+		l.onWaitingEvent(c, side, events)
+	}
+}
+
 // continueHandshake sends the output of the last step, and queues the next if there is input for it.
 func (l *loop) continueHandshake(h *handshake) {
 	c, t := h.conn, &h.socket.transport
@@ -216,8 +224,16 @@ func (l *loop) forgetHandshake(h *handshake) {
 	}
 }
 
-// deadline returns when onHandshakeTimer is due; 0: never.
-func (h *handshake) deadline() tick {
+func (l *loop) abandonHandshake(c *conn) { l.forgetHandshake(l.handshakes[c.index]) }
+
+func (l *loop) abandonServerHandshake(c *conn) {
+	l.abandonHandshake(c)
+	l.cancelConnect(c)
+}
+
+// handshakeDeadline returns when onHandshakeTimer is due; 0: never.
+func (l *loop) handshakeDeadline(c *conn) tick {
+	h := l.handshakes[c.index]
 	wait := h.timeout
 	switch {
 	case h.isComputing:
@@ -225,13 +241,14 @@ func (h *handshake) deadline() tick {
 	case h.side == clientSide && h.slow == nil:
 		wait = min(wait, handshakeGrace)
 	}
-	return h.loop.engine.tickAt(h.waitBegan.Add(wait)) + 1
+	return l.engine.tickAt(h.waitBegan.Add(wait)) + 1
 }
 
 // onHandshakeTimer ends a handshake whose peer has used up its time. If too many clients are slow,
 // the oldest are dropped earlier.
-func (l *loop) onHandshakeTimer(h *handshake) {
-	c, waited := h.conn, l.now.Sub(h.waitBegan)
+func (l *loop) onHandshakeTimer(c *conn) {
+	h := l.handshakes[c.index]
+	waited := l.now.Sub(h.waitBegan)
 	switch {
 	case h.isComputing:
 		return
@@ -251,7 +268,7 @@ func (l *loop) onHandshakeTimer(h *handshake) {
 }
 
 func (l *loop) timeHandshake(h *handshake) {
-	h.due = max(h.deadline(), l.tick+1)
+	h.due = max(l.handshakeDeadline(h.conn), l.tick+1)
 	l.wheel.add(&l.conns, h.conn, h.due)
 }
 

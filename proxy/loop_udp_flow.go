@@ -12,8 +12,7 @@ import (
 	"pen/state"
 )
 
-// A datagram finds its flow in loop_udp_receive.go. Flows expire like connections, in
-// loop_timeouts.go.
+// A datagram finds its flow in loop_udp_receive.go.
 
 // flowRequest describes a client that needs a new flow.
 type flowRequest struct {
@@ -61,7 +60,7 @@ func (l *loop) openFlow(n *flowRequest, data []byte) {
 		l.close(c)
 		return
 	}
-	l.wheel.add(&l.conns, c, c.deadline())
+	l.wheel.add(&l.conns, c, l.deadline(c))
 	l.engine.debugConn("flow", f, number, c.client, slog.Any("backend", c.server))
 	l.forward(c, data)
 }
@@ -260,6 +259,20 @@ func (l *loop) packetBuffers() *sock.Packets {
 func (l *loop) flowFailed(c *conn, err sock.Errno) {
 	c.frontend.backend.FlowFailed(c.server, err, l.stateTime)
 	l.closeWithCause(c, ServerUnreachable)
+}
+
+// flowDeadline returns when onFlowTimer is due.
+func (l *loop) flowDeadline(c *conn) tick { return earlier(l.quietDeadline(c), l.flowDue(c)) }
+
+func (l *loop) onFlowTimer(c *conn) {
+	l.publishIfDue(c)
+	l.expireIfIdle(c)
+}
+
+// releaseFlow is the part of close that frees a flow's server and its share of the receive buffers.
+func (l *loop) releaseFlow(c *conn) {
+	l.uncountServer(c)
+	l.releaseBuffer(c)
 }
 
 // endFlows ends all flows of a listener.

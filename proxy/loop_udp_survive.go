@@ -51,7 +51,7 @@ func (l *loop) considerFlow(c *conn) {
 	}
 }
 
-// flowDue returns when onFlowTimer has something to do; 0: never.
+// flowDue returns when publishIfDue has something to do; 0: never.
 func (l *loop) flowDue(c *conn) tick {
 	if s := l.flows.at(c.index).survival; s != nil {
 		return s.due
@@ -59,8 +59,8 @@ func (l *loop) flowDue(c *conn) tick {
 	return 0
 }
 
-// onFlowTimer publishes a flow whose time has come.
-func (l *loop) onFlowTimer(c *conn) {
+// publishIfDue publishes a flow whose time has come.
+func (l *loop) publishIfDue(c *conn) {
 	if due := l.flowDue(c); due == 0 || due > l.tick {
 		return
 	}
@@ -102,8 +102,11 @@ func (l *loop) publishFlow(c *conn, r SurvivalRecord) {
 	l.engine.survival.publish(r.Key, r.Value)
 }
 
-// closePublishedFlow is the part of close for a flow that isPublished.
+// closePublishedFlow is the part of close for a flow, if that isPublished.
 func (l *loop) closePublishedFlow(c *conn) {
+	if !l.isPublished(c) {
+		return
+	}
 	e, fl := l.engine, l.flows.at(c.index)
 	s := fl.survival
 	if s.offer != nil && !e.flowOffers.withdraw(fl.key, s.offer) {
