@@ -62,14 +62,19 @@ func (p *place) storeRenumbered(n *lab.Node) {
 }
 
 // storeRevisions makes a revision, drops it, and makes three more. A cluster also changes its key.
-func (p *place) storeRevisions(n *lab.Node) {
+func (p *place) storeRevisions(n *lab.Node, level int) {
 	services := numbered(1, 0)
 	p.reloadWith(services, true)
 	p.ask(n, "apply", "site.conf")
 	p.reloadWith(services, false)
 	p.ask(n, "revisions", "drop")
 
-	p.reloadWith(services+withStoredFiles, true)
+	services += withStoredFiles
+	if level > 6 {
+		services = withDNSChallenge + services + withRevocations
+		p.writeLevel7Files(n.Dir)
+	}
+	p.reloadWith(services, true)
 	rig.WriteFile(p.t, n.Dir, "site.pem", certificate(p.t))
 	rig.WriteFile(p.t, n.Dir, "sorry.html", "sorry\n")
 	p.ask(n, "apply", "site.conf")

@@ -54,6 +54,10 @@ var (
 		{name: "pair-level-6", by: rig.Release140, nodes: 2, level: 6},
 		{name: "alone-level-6-revisions", by: rig.Release140, nodes: 1, level: 6, revisions: true},
 		{name: "pair-level-6-revisions", by: rig.Release140, nodes: 2, level: 6, revisions: true},
+		{name: "alone-level-7", by: rig.Release150, nodes: 1, level: 7},
+		{name: "pair-level-7", by: rig.Release150, nodes: 2, level: 7},
+		{name: "alone-level-7-revisions", by: rig.Release150, nodes: 1, level: 7, revisions: true},
+		{name: "pair-level-7-revisions", by: rig.Release150, nodes: 2, level: 7, revisions: true},
 	}
 	early = map[rig.Release][]rig.Edit{
 		rig.Release100: {
@@ -71,6 +75,7 @@ var (
 		rig.Release120: earlySince120,
 		rig.Release130: earlySince120,
 		rig.Release140: earlySince120,
+		rig.Release150: earlySince120,
 	}
 	earlySince120 = []rig.Edit{
 		{File: "state/standalone/store.go", Old: "minLogSize     = 16 << 20", New: "minLogSize = 1"},
@@ -266,7 +271,7 @@ func (s sample) write(t *testing.T, path string) {
 	}
 	said := map[string]string{}
 	if s.revisions {
-		p.storeRevisions(holder)
+		p.storeRevisions(holder, s.level)
 		said["cluster.key"] = p.clusterKey()
 		holder, err = p.Holder(t.Context())
 		must(t, err)
@@ -302,6 +307,11 @@ func (s sample) write(t *testing.T, path string) {
 			p.ask(holder, strings.Fields(line)...)
 		}
 		p.storeExpiring(holder)
+	}
+	if s.level > 6 {
+		for _, line := range level7 {
+			p.ask(holder, strings.Fields(line)...)
+		}
 	}
 	time.Sleep(3 * time.Second) // a snapshot is taken, and clients' visits are written
 	p.ask(holder, "blacklist", "77")

@@ -65,6 +65,11 @@ var words = map[string]string{
 	// From 1.4.0 on.
 	"allow_local": "health /bin/true", "balance": "leastconn", "health_fast_interval": "0.5", "sticky": "off", "stored_config": "",
 	"track_fast_interval": "0.5", "udp_dns": "",
+
+	// From 1.5.0 on.
+	"acme_dns": "exec /bin/true", "acme_dns_delay": "7", "acme_dns_domains": "example.org", "acme_dns_key_file": "{dir}/tsig",
+	"acme_eab_file": "{dir}/eab", "client_from": "X-Forwarded-For 1", "on_down_after": "30", "request_rate": "10/60", "retries": "3",
+	"single_primary": "", "ssl_crl_file": "{dir}/revoked.pem",
 }
 
 // needs are the options without which a word is an error.
@@ -78,6 +83,11 @@ var needs = map[string][]string{
 	"track":       {"--vip", words["vip"]},
 	"acme":        {"--acme-account", "a@example.org", "--data-dir", "{dir}/data"},
 	"anycast":     {"--announce", "route 112", "--quorum-loss", "hold"},
+
+	"client_from":    {"--http", "-O", "acl 1 permit 10.0.0.0/8"},
+	"request_rate":   {"--http"},
+	"single_primary": {"--health", "redis primary"},
+	"ssl_crl_file":   {"-E", "{dir}/cert.pem", "-G", "{dir}/cert.pem", "--ssl-client-certificate", "require"},
 }
 
 // fileOnly are the words that are no long option.
