@@ -4,6 +4,8 @@ VERSION ?= $(shell cat internal/base/buildinfo/VERSION)$(addprefix +,$(COMMIT))
 GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 NFPM = github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.45.2
 FUZZTIME ?= 10s
+# The Go that builds what we ship. GOTOOLCHAIN=local ignores the line in go.mod, so it is selected here.
+TOOLCHAIN ?= $(shell sed -n 's/^toolchain //p' go.mod)
 SIMULATION = go test -vet=off -tags portable -ldflags=-checklinkname=0 ./test/simulation
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
@@ -22,6 +24,8 @@ install: ## programs, manual pages, completions and the systemd unit below PREFI
 
 uninstall: ## takes them away again
 	deploy/install.sh uninstall
+
+packages archives audit release: export GOTOOLCHAIN = $(TOOLCHAIN)
 
 .PHONY: packages
 packages: ## deb, rpm and apk for amd64 and arm64, in bin/packages

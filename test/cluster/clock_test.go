@@ -25,9 +25,7 @@ func settable(t testing.TB) string {
 	t.Helper()
 	dir := t.TempDir()
 	must(t, os.Chmod(dir, 0o755))
-	overlay, err := lab.ClockOverlay(t.TempDir())
-	must(t, err)
-	must(t, rig.Build(dir, overlay, "-ldflags=-s -w"))
+	must(t, lab.BuildWithClock(t.Context(), "-ldflags=-s -w", "-o", dir, "pen/cmd/..."))
 	return dir
 }
 

@@ -4,6 +4,7 @@ package lab
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -48,14 +49,37 @@ func mapClock() *atomic.Int64 {
 }
 `
 
-// ClockOverlay writes what makes SetClock work into a directory, and returns the
-// argument for go build.
-func ClockOverlay(dir string) (arg string, err error) {
-	root, err := exec.Command("go", "env", "GOROOT").Output()
+// BuildWithClock runs go build with these arguments, so that SetClock works for the programs.
+func BuildWithClock(ctx context.Context, args ...string) error {
+	root, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
 	if err != nil {
-		return "", fmt.Errorf("go env GOROOT: %w", err)
+		return fmt.Errorf("go env GOROOT: %w", err)
 	}
-	std := filepath.Join(strings.TrimSpace(string(root)), "src", "time")
+	dir, err := os.MkdirTemp("", "pen-clock-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	// Go refuses an overlay below the module cache, where it keeps a downloaded toolchain.
+	link := filepath.Join(dir, "goroot")
+	if err := os.Symlink(strings.TrimSpace(string(root)), link); err != nil {
+		return err
+	}
+	overlay, err := clockOverlay(dir, link)
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, filepath.Join(link, "bin", "go"), append([]string{"build", "-trimpath", overlay}, args...)...)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOROOT="+link, "GOTOOLCHAIN=local")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build with a settable clock: %w\n%s", err, out)
+	}
+	return nil
+}
+
+// clockOverlay writes the changed package time into dir, and returns the argument for go build.
+func clockOverlay(dir, goroot string) (arg string, err error) {
+	std := filepath.Join(goroot, "src", "time")
 	text, err := os.ReadFile(filepath.Join(std, "time.go"))
 	if err != nil {
 		return "", err

@@ -4,6 +4,7 @@ package packages
 
 import (
 	"bytes"
+	"debug/buildinfo"
 	"fmt"
 	"os"
 	"os/exec"
@@ -160,5 +161,18 @@ func TestVersionsSortAsCommits(t *testing.T) {
 		}
 		run(t, "dpkg", "--compare-versions", before, "lt", deb)
 		before = deb
+	}
+}
+
+// Go's TLS and HTTP code becomes part of pen, so the machine's own Go must not build what we ship.
+func TestBuiltWithTheToolchain(t *testing.T) {
+	deb, root := filepath.Join(packages(t), "old/pen_1.0.0_amd64.deb"), t.TempDir()
+	run(t, "dpkg-deb", "-x", deb, root)
+	info, err := buildinfo.ReadFile(filepath.Join(root, "usr/bin/pen"))
+	must(t, err)
+	mod, err := os.ReadFile("../../go.mod")
+	must(t, err)
+	if !strings.Contains(string(mod), "\ntoolchain "+info.GoVersion+"\n") {
+		t.Errorf("pen is built with %s, want the toolchain of go.mod", info.GoVersion)
 	}
 }
