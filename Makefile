@@ -6,7 +6,12 @@ NFPM = github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.45.2
 FUZZTIME ?= 10s
 # The Go that builds what we ship. GOTOOLCHAIN=local ignores the line in go.mod, so it is selected here.
 TOOLCHAIN ?= $(shell sed -n 's/^toolchain //p' go.mod)
-SIMULATION = go test -vet=off -tags portable -ldflags=-checklinkname=0 ./test/simulation
+SIMULATION_FLAGS = -tags portable -ldflags=-checklinkname=0
+SIMULATION = go test -vet=off $(SIMULATION_FLAGS) ./test/simulation
+# Compiling costs more than the short tests do, and far less without inlining and debug information.
+QUICK_FLAGS = -gcflags='pen/...=-l -dwarf=false'
+# The directories whose tests mention a text, except those that a further argument excludes.
+dirs_with = $$(git grep -lF $(1) -- '*_test.go' $(2) | sed 's,\(.*\)/.*,./\1,' | sort -u)
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
 # With -trimpath everywhere, the programs, the tests and every clone share their compiled packages.
@@ -43,42 +48,52 @@ try: build ## one node at work: three servers, six clients, one failure
 	go run ./test/try
 
 test: ## the first tier: needs only Go, runs as any user, installs nothing
-	GOGC=300 PEN_TIER=quick EXCEPT='^pen/(test|bench)(/|$$)' .ci/short
-	$(SIMULATION)
+	@echo 'Compiling and running the unit tests. Results appear by package; the first run takes a few minutes.' >&2
+	@GOGC=300 PEN_TIER=quick EXCEPT='^pen/(test|bench)(/|$$)' .ci/short $(QUICK_FLAGS)
 
 test-root: peers ## the second tier: also what needs root or other programs; not the packages that match EXCEPT
 	PEN_TIER=root EXCEPT='$(EXCEPT)' .ci/with-programs .ci/short
+	$(SIMULATION)
 
 test-long: export PEN_TIER = long
-test-long: peers lint prebuild precompile simulations race packaging portable nocgo realtime proxy labs alone ## the third tier: all that must hold before a change is merged
+test-long: peers lint prebuild precompile simulations heavy race packaging portable nocgo realtime proxy labs alone ## the third tier: every test in full
 
 # The stages of test-long and .ci/run. Only tests in .ci/reruns run again after a failure.
-.PHONY: prebuild precompile simulations race packaging portable nocgo realtime proxy labs alone
+# With PEN_TIER=root they have the short form of the gate.
+.PHONY: prebuild precompile simulations heavy race packaging portable nocgo realtime proxy labs alone
+GATE = $(filter root,$(PEN_TIER))
 REAL_TIME = ^pen/(bench/failover|cluster|vip|proxy/direct|internal/daemon|internal/health)
-SIMULATED = ./cluster ./cluster/internal/transport ./state
+SIMULATED = $(call dirs_with,racedetector.,':!test')
+HEAVY = $(call dirs_with,tier.Heavy,':!test')
+HEAVY_TESTS = "$$(CGO_ENABLED=0 go run ./test/runner using tier.Heavy $(HEAVY))"
+RACE = .ci/with-programs .ci/rerun-listed -race $(if $(GATE),-short -skip $(HEAVY_TESTS))
 COMPILE_TESTS = GOGC=400 go list -test -export -f '{{""}}'
 
 prebuild: ## compiles what labs and alone need, so that no compiler disturbs a lease
 	$(COMPILE_TESTS) ./cmd/... ./test/...
 	PACKAGES='./test/released ./test/cluster' .ci/rerun-listed -run '^TestPrebuild'
-	go run $(NFPM) --version >/dev/null
+	$(if $(GATE),,GOTOOLCHAIN=$(TOOLCHAIN) go run $(NFPM) --version >/dev/null)
 
 precompile: ## the same for the other stages
-	$(COMPILE_TESTS) -tags portable ./proxy
 	CGO_ENABLED=1 $(COMPILE_TESTS) -race $$(go list ./... | grep -v '^pen/test/')
-	GOGC=400 GOARCH=arm64 go list -export -f '{{""}}' ./cmd/...
+	$(if $(GATE),,$(COMPILE_TESTS) -tags portable ./proxy)
+	$(if $(GATE),,GOGC=400 GOARCH=arm64 go list -export -f '{{""}}' ./cmd/...)
 
-simulations: ## what skips under the race detector, in full: clusters in virtual time, a million clients
-	tests=$$(go run ./test/runner using racedetector $(SIMULATED)) && PACKAGES='$(SIMULATED)' .ci/rerun-listed -parallel 8 -run "$$tests"
+simulations: ## whole clusters in virtual time; outside the gate also what skips under the race detector, in full
+	PACKAGES=./test/simulation .ci/rerun-listed $(SIMULATION_FLAGS) $(QUICK_FLAGS)
+	$(if $(GATE),,tests=$$(go run ./test/runner using racedetector $(SIMULATED)) && PACKAGES="$(SIMULATED)" .ci/rerun-listed -parallel 8 -run "$$tests")
 
-race: ## the packages of the program in full, under the race detector (needs a C compiler); not those of the next two
-	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -Ev '^pen/test/|^pen/proxy$$|$(REAL_TIME)')" .ci/with-programs .ci/rerun-listed -race -p 3 -parallel 4
+heavy: ## the short tests that make test leaves out for their cost, compiled as it compiles them
+	PACKAGES="$(HEAVY)" .ci/rerun-listed -short $(QUICK_FLAGS) -p 1 -parallel 8 -run $(HEAVY_TESTS)
+
+race: ## the packages of the program under the race detector (needs a C compiler); not those of the next two
+	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -Ev '^pen/test/|^pen/proxy$$|$(REAL_TIME)')" $(RACE) -p 3 -parallel 4
 
 realtime: ## the same for the packages whose tests have leases or timeouts in real time, one at a time
-	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -E '$(REAL_TIME)')" .ci/with-programs .ci/rerun-listed -race -p 1 -parallel 4
+	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -E '$(REAL_TIME)')" $(RACE) -p 1 -parallel 4
 
 proxy: ## the same for the package proxy, with a process for each test
-	CGO_ENABLED=1 PACKAGES=./proxy .ci/with-programs .ci/rerun-listed -race -parallel 4
+	CGO_ENABLED=1 PACKAGES=./proxy $(RACE) -parallel 4
 
 packaging: ## the deb, rpm and apk, and their installation under systemd
 	PACKAGES=./test/packages .ci/rerun-listed -parallel 3
@@ -106,9 +121,9 @@ audit: ## known vulnerabilities and licences of what the programs are made of; n
 lint: vet ## style and the import rules of .golangci.yml
 	go run $(GOLANGCI) run ./...
 
-vet: ## for every system that pen runs on; what no test will reuse is compiled without optimization, to save time
+vet: ## for every system that pen runs on, or in the gate for Linux and Windows; what no test will reuse is compiled without optimization, to save time
 	GOOS=linux go vet ./...
-	set -e; for os in darwin freebsd windows; do GOOS=$$os go vet -gcflags='all=-N -l -dwarf=false' ./...; done
+	set -e; for os in windows $(if $(GATE),,darwin freebsd); do GOOS=$$os go vet -gcflags='all=-N -l -dwarf=false' ./...; done
 
 peers: ## the programs that tests and benchmarks run beside ours (Debian; root)
 	.ci/peers
@@ -150,7 +165,7 @@ neighbours: peers ## beside real firewalls, network managers and other programs,
 
 .PHONY: properties e2e guest release
 properties: ## the property tests, with twenty times as many new cases as usual
-	dirs=$$(git grep -l pgregory.net/rapid -- '*_test.go' | sed 's,\(.*\)/.*,./\1,' | sort -u) && \
+	dirs=$(call dirs_with,pgregory.net/rapid) && \
 	tests=$$(go run ./test/runner using rapid $$dirs) && RAPID_CHECKS=2000 go test -vet=off -count=1 -timeout 1h -v -run "$$tests" $$dirs
 
 ROUNDS ?= 20
@@ -163,7 +178,7 @@ guest: peers $(if $(DEB),,packages) ## the deb, or the file DEB, on a Debian mac
 	deb=$$(realpath -e $(or $(DEB),bin/packages/pen_*_amd64.deb)) && \
 	go test -vet=off -count=1 -timeout 1h -v -exec 'unshare --net' ./test/guest -image '$(abspath $(GUEST))' -deb "$$deb"
 
-release: ## what CI leaves out, then the files of a release, in bin/release; only STAGES, or all but SKIP (root)
+release: ## every test, then the files of a release, in bin/release; only STAGES, or all but SKIP (root)
 	.ci/release $(STAGES)
 
 clean:

@@ -9,6 +9,7 @@ import (
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport/memnet"
+	"pen/test/tier"
 )
 
 func TestWaitsFor(t *testing.T) {
@@ -35,6 +36,7 @@ func TestWaitsFor(t *testing.T) {
 // TestWaitingIsReported: a node that is alone, and one that the others do not list, say so in
 // the log and in their status, until they take part.
 func TestWaitingIsReported(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	var log lockedBuffer

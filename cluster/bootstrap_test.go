@@ -26,6 +26,7 @@ import (
 	"pen/state"
 	"pen/state/standalone"
 	"pen/test/racedetector"
+	"pen/test/tier"
 )
 
 func TestNextStep(t *testing.T) {
@@ -71,6 +72,7 @@ func TestNextStep(t *testing.T) {
 // TestNeverTwoClusters lets nodes bootstrap through cuts and restarts. Whatever
 // happens, all that are part of a cluster are part of one.
 func TestNeverTwoClusters(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	for seed := range int64(60) {
 		for _, n := range []int{2, 3, 5} {
 			racedetector.BubbleOrSkip(t, func(t *testing.T) { formThroughFaults(t, seed, n) })
@@ -437,6 +439,7 @@ func everyStep(t *testing.T, in func(*testing.T, func(*testing.T)), f func(t *te
 // TestBootstrapDiesAtEveryStep: the others have promised, and may have joined. They get
 // a leader when the node that bootstraps is back, and the state that it brings.
 func TestBootstrapDiesAtEveryStep(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	for _, brings := range []int{0, 1} {
 		t.Run(fmt.Sprint("with a state of ", brings), func(t *testing.T) {
 			everyStep(t, synctest.Test, func(t *testing.T, at int) int {
@@ -494,6 +497,7 @@ func TestBootstrapThatForgot(t *testing.T) {
 
 // TestRecoveryDiesAtEveryStep: the next start goes on with it, alone, with the state.
 func TestRecoveryDiesAtEveryStep(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	t.Parallel()
 	everyStep(t, func(t *testing.T, f func(*testing.T)) { f(t) }, func(t *testing.T, at int) int {
 		c := newTestCluster(t, 1)
@@ -523,6 +527,7 @@ func TestRecoveryDiesAtEveryStep(t *testing.T) {
 
 // TestJoinDiesAtEveryStep: a new node gets a snapshot and what comes after it.
 func TestJoinDiesAtEveryStep(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	everyStep(t, synctest.Test, func(t *testing.T, at int) int {
 		c := newTestCluster(t, 3)
 		c.withState(0, 7)

@@ -11,6 +11,7 @@ import (
 
 	"pen/cluster/internal/storage"
 	"pen/state"
+	"pen/test/tier"
 )
 
 // sickDisk is a disk that a test makes ill.
@@ -69,6 +70,7 @@ func (d *sickDisk) heal() {
 // another node has the lease, never two at once, and changes are committed; it has the clients
 // that could not be. When the disk works again the node follows by itself.
 func TestDiskOfTheHolder(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		harm func(*sickDisk)
@@ -165,6 +167,7 @@ func testDiskOfTheHolder(t *testing.T, harm func(*sickDisk), want string) {
 
 // TestDiskOfAll: where no other could lead, the holder stays, and ends in order.
 func TestDiskOfAll(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	t.Parallel()
 	disks := [2]*sickDisk{{}, {}}
 	c := newTestCluster(t, 2)

@@ -24,6 +24,7 @@ import (
 	"pen/state"
 	"pen/state/standalone"
 	"pen/test/racedetector"
+	"pen/test/tier"
 )
 
 // testCluster is nodes with real disks. In a bubble their network is in memory, else they
@@ -308,6 +309,7 @@ func TestCluster(t *testing.T) {
 // TestExactlyOnce proposes on two nodes while the third, the leader, goes away
 // and comes back again and again. Each change must be there once.
 func TestExactlyOnce(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	c := newTestCluster(t, 3)
 	c.form()
 	var mu sync.Mutex

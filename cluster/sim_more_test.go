@@ -11,6 +11,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport/memnet"
+	"pen/test/tier"
 )
 
 // wipe takes the disk of a node away, which does not run. It is another node then.
@@ -84,6 +85,7 @@ func (s *sim) members(leader int, random bool, which int) {
 // TestSimPromises: the other things that the proof speaks of, under all faults. The
 // first of each pair must not overlap. The second breaks what the first keeps.
 func TestSimPromises(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	apart := []time.Duration{400 * ms, 200 * ms, 100 * ms}
 	for _, w := range []struct {
 		weather
@@ -130,6 +132,7 @@ func TestSimPromises(t *testing.T) {
 // A successor campaigns when it hears the release, and may have won before raft's own request
 // reaches it.
 func TestSimLateTransferRequestLeavesTheLeader(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	simulate(t, 1, weather{hb: 200 * ms, script: func(s *sim) {
 		leader, before := s.steadyLeader()
 		sender := s.nodes[(leader+1)%simNodes].core

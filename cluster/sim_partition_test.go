@@ -5,11 +5,14 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"pen/test/tier"
 )
 
 // When a partition heals, raft's timers have made candidates of some nodes while others poll, and
 // all that was held up arrives at once. Two candidates in one term would lose an election timeout.
 func TestSimHealedPartitionTakesOneElection(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	step := 20 * ms
 	if testing.Short() {
 		step = 150 * ms
@@ -42,6 +45,7 @@ func TestSimHealedPartitionTakesOneElection(t *testing.T) {
 // What a dead leader had sent reaches a follower that was cut off, and restarts its timers. Only
 // the other follower has the log to win, and by then its raft may be collecting pre-votes.
 func TestSimLateDataOfADeadLeaderDelaysByOneTimeout(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	const step = 4 * ms
 	simulate(t, 1, weather{hb: 200 * ms, script: func(s *sim) {
 		var slow []time.Duration

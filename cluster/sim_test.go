@@ -21,6 +21,7 @@ import (
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/memnet"
 	"pen/test/racedetector"
+	"pen/test/tier"
 )
 
 const ms = time.Millisecond
@@ -430,6 +431,7 @@ func trial(t *testing.T, w weather) *figures {
 // TestSimDeaths: the leader is killed every few seconds, the network is well.
 // How long until there is a lease again?
 func TestSimDeaths(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	for _, hb := range []time.Duration{200 * ms, 100 * ms} {
 		for signal, most := range map[string]time.Duration{
 			"":         hb + 35*ms,
@@ -455,6 +457,7 @@ func TestSimDeaths(t *testing.T) {
 // TestSimFaults: cuts, slow messages, restarts, deaths; then all is well again,
 // and so on. There must never be two leases, and always one soon after.
 func TestSimFaults(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	for _, w := range []weather{
 		{name: "power", hb: 200 * ms},
 		{name: "gone", hb: 200 * ms, signal: "gone"},
@@ -479,6 +482,7 @@ func TestSimFaults(t *testing.T) {
 // TestSimCalm: nobody dies, five percent of the messages are late. The lease
 // must not wander about.
 func TestSimCalm(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	a := trial(t, weather{name: "slow", hb: 200 * ms, calm: true, slow: 5, dur: 4 * time.Minute})
 	if a.overlap > 0 {
 		t.Errorf("two leases at once for %v", a.overlap)
@@ -488,6 +492,7 @@ func TestSimCalm(t *testing.T) {
 // TestSimSlowDisk: every write of every log takes three timeouts. That costs
 // commits, not the lease: heartbeats do not wait for the disk.
 func TestSimSlowDisk(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	a := trial(t, weather{name: "slow disk", hb: 200 * ms, calm: true, disk: 600 * ms, dur: time.Minute})
 	if a.overlap > 0 || a.changes != simFactor() {
 		t.Errorf("two leases for %v, %d holders in %d runs, want one for the whole of each", a.overlap, a.changes, simFactor())
@@ -499,6 +504,7 @@ func TestSimSlowDisk(t *testing.T) {
 
 // TestSimControls breaks the rules on purpose. The checker must see it.
 func TestSimControls(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	for i, w := range []weather{
 		{name: "lease of 1.5 timeouts", tune: func(e *election.State) { e.TestLease = e.HB * 3 / 2 }},
 		{name: "a restarted voter is not silent", awake: true, storm: 100, tune: func(e *election.State) { e.TestLease = e.HB }},

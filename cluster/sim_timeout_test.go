@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/election"
+	"pen/test/tier"
 )
 
 // simTimeout is the heartbeat timeout of a node: now, the longest of its process, and what its disk
@@ -68,6 +69,7 @@ func (s *sim) retime(i int, hb time.Duration) {
 // TestSimTimeouts: nodes change their heartbeat timeout one by one, between 100 ms and a second,
 // under all faults. There are never two leases, nor with a node that can not change.
 func TestSimTimeouts(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	for _, w := range []struct {
 		weather
 		breaks bool
@@ -113,6 +115,7 @@ func TestSimTimeouts(t *testing.T) {
 // TestSimTimeoutsCalm: on a network that is well the holder keeps its lease, whoever changes the
 // timeout.
 func TestSimTimeoutsCalm(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	for _, w := range []weather{{name: "now and then", retimes: 3000}, {name: "often", retimes: 20}} {
 		w.hb, w.calm, w.dur = 200*ms, true, 2*time.Minute
 		t.Run(w.name, func(t *testing.T) {

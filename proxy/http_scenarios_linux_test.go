@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 // httpScenario is something that a client must see in the same way over every protocol.
@@ -385,6 +386,7 @@ var rigCells = []struct {
 }{{100, false}, {0, true}, {0, false}, {100, true}}
 
 func TestHTTPScenarios(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	for _, scenario := range slices.Concat(httpScenarios, ruleScenarios, poolScenarios, clientScenarios) {
 		t.Run(scenario.name, func(t *testing.T) {
 			checkLeaks(t)

@@ -14,6 +14,7 @@ import (
 
 	"pen/proxy/internal/tally"
 	"pen/state"
+	"pen/test/tier"
 )
 
 // requestLines collects what http_log would write, in short.
@@ -247,7 +248,7 @@ func TestTracingARequestAllocatesNothing(t *testing.T) {
 	x.trace(meter, &conn{frontend: f, server: f.backend.Server(0)}, 0, 1)
 	request, response := []byte(requestFor("h/path")), []byte("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
 	out := make([]byte, 0, 1024)
-	n := testing.AllocsPerRun(1000, func() {
+	n := tier.AllocsPerRun(t, 1000, func() {
 		x.FromClient(out, request, nil)
 		x.FromServer(response)
 		x.Restart()

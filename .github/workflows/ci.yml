@@ -5,13 +5,16 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *" # the full run
+  workflow_dispatch: # the same, on request
 
 permissions:
   contents: read
 
 jobs:
   stages:
-    name: ${{ matrix.stages }}
+    name: ${{ matrix.scope }} ${{ matrix.stages }}
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     # The tests need Debian 12's packages, root and namespaces. An init process reaps their orphans.
@@ -22,16 +25,21 @@ jobs:
       fail-fast: false
       matrix:
         stages:
-          - quick
+          - quick heavy
           - lint simulations
-          - peers precompile race packaging portable nocgo
+          - peers precompile race nocgo
           - peers precompile realtime proxy
           - peers prebuild labs
           - peers prebuild alone
+          - peers packaging portable
+        scope:
+          - ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'full' || 'gate' }}
+        exclude:
+          - {scope: gate, stages: peers packaging portable}
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # earlier releases are built from the history
           persist-credentials: false
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run ${{ matrix.stages }}
+      - run: .ci/run ${{ matrix.scope == 'full' && 'full' || '' }} ${{ matrix.stages }}

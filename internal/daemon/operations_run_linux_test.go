@@ -11,6 +11,7 @@ import (
 	"pen/internal/admin/control"
 	"pen/internal/config"
 	"pen/test/rig"
+	"pen/test/tier"
 )
 
 // This file runs the tables of operations_linux_test.go.
@@ -83,6 +84,7 @@ type keywordRow struct {
 }
 
 func TestKeywordsByClusterState(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	for _, s := range situations {
 		t.Run(s.String(), func(t *testing.T) {
 			inWorld(t, s, false, func(w *world) {
@@ -201,6 +203,7 @@ type commandRow struct {
 }
 
 func TestCommandsByClusterState(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	for _, s := range situations {
 		t.Run(s.String(), func(t *testing.T) {
 			inWorld(t, s, false, func(w *world) {
@@ -264,6 +267,7 @@ type jobRow struct {
 }
 
 func TestJobsByClusterState(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	for _, s := range situations {
 		t.Run(s.String(), func(t *testing.T) {
 			if s&(quorum|leaderless) != 0 && testing.Short() {

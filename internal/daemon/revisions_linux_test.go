@@ -21,6 +21,7 @@ import (
 	"pen/internal/config"
 	"pen/state"
 	"pen/test/rig"
+	"pen/test/tier"
 )
 
 // aboutRevisions are the operations that TestRevisionsByClusterState tries: they need the Unix socket.
@@ -104,6 +105,7 @@ func (w *world) revisionSamples() string {
 }
 
 func TestRevisionsByClusterState(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	for _, s := range situations {
 		t.Run(s.String(), func(t *testing.T) { inWorld(t, s, false, (*world).tryRevisions) })
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pen/internal/base/durable"
+	"pen/test/tier"
 )
 
 var errCrash = errors.New("crashed")
@@ -132,6 +133,7 @@ func work(t *testing.T, s *Store) (applied, hard int) {
 }
 
 func TestCrashAtEveryStep(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	total := newModel(t)
 	s, err := openStore(&durable.Disk{Wrap: total.step}, total.dir, quiet())
 	if err != nil {
@@ -172,6 +174,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 // TestErrorAtEveryStep has one step go wrong, once with its effect and once
 // without; then all is well again.
 func TestErrorAtEveryStep(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	errDisk := errors.New("input/output error")
 	const steps = 80
 	for at := 1; at <= steps; at++ {

@@ -16,6 +16,7 @@ import (
 
 	"pen/test/lab"
 	"pen/test/rig"
+	"pen/test/tier"
 )
 
 const day = 24 * time.Hour
@@ -23,6 +24,7 @@ const day = 24 * time.Hour
 // settable is a directory with a pen whose clock can be set.
 func settable(t testing.TB) string {
 	t.Helper()
+	tier.OnlyLong(t, "needs a build with a settable clock")
 	dir := t.TempDir()
 	must(t, os.Chmod(dir, 0o755))
 	must(t, lab.BuildWithClock(t.Context(), "-ldflags=-s -w", "-o", dir, "pen/cmd/..."))

@@ -284,14 +284,14 @@ func TestUpgradeToAnOlderLevelIsRefused(t *testing.T) {
 	must(t, s.Start(s.Nodes...))
 	s.well(t)
 	s.level(t, rig.NewestLevel)
-	for _, r := range rig.Releases {
+	rig.EachRelease(t, func(t *testing.T, r rig.Release) {
 		install(r.Bin(t))
 		got, err := s.Ask(t.Context(), n, "upgrade")
 		want := fmt.Sprintf(", which knows state levels up to %d, and the state is at level %d", r.Level, rig.NewestLevel)
 		if got += errText(err); err == nil || !strings.Contains(got, "is version "+r.Version) || !strings.Contains(got, want) {
 			t.Errorf("got %q, %v, want an error with %q", got, err, want)
 		}
-	}
+	})
 	s.well(t)
 	if _, ended := s.Pen(n).Wait(0); ended || strings.Count(s.Pen(n).Log(), "pen serves") != 1 {
 		t.Errorf("%s has not gone on:\n%s", n.Name, s.Pen(n).Log())

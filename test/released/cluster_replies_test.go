@@ -27,12 +27,13 @@ import (
 func TestClusterReplies(t *testing.T) {
 	rig.Slow(t)
 	rig.NeedRoot(t)
-	bins := map[string]string{"ours": rig.Bin(t)}
+	bins := map[string]func(testing.TB) string{"ours": rig.Bin}
 	for _, r := range rig.Releases {
-		bins[r.Version] = r.Bin(t)
+		bins[r.Version] = r.Bin
 	}
-	for version, bin := range bins {
+	for version, build := range bins {
 		t.Run(version, func(t *testing.T) {
+			bin := build(t)
 			t.Parallel()
 			for file, nodes := range map[string]int{"three_nodes.txt": 3, "two_nodes.txt": 2} {
 				t.Run(file, func(t *testing.T) {

@@ -52,30 +52,33 @@ func TestUpgradeOfAStandaloneNode(t *testing.T) {
 	rig.Slow(t)
 	for _, c := range []struct {
 		name     string
-		from, to string
+		from, to func(testing.TB) string
 		args     []string
 		want     string
 	}{
-		{"from 1.1.0", rig.Release110.Bin(t), rig.Bin(t), []string{"--data-dir", "{dir}/data"}, "serves, version 1."},
-		{"from 1.2.0", rig.Release120.Bin(t), rig.Bin(t), []string{"--data-dir", "{dir}/data"}, "serves, version 1."},
-		{"from 1.3.0", rig.Release130.Bin(t), rig.Bin(t), []string{"--data-dir", "{dir}/data"}, "serves, version 1."},
-		{"from 1.4.0", rig.Release140.Bin(t), rig.Bin(t), []string{"--data-dir", "{dir}/data"}, "serves, version 1."},
-		{"to 1.4.0", rig.Bin(t), rig.Release140.Bin(t), []string{"--data-dir", "{dir}/data"}, "is version " + rig.Release140.Name() + ", which knows state levels up to 6"},
-		{"to 1.3.0", rig.Bin(t), rig.Release130.Bin(t), []string{"--data-dir", "{dir}/data"}, "is version " + rig.Release130.Name() + ", which knows state levels up to 5"},
-		{"to 1.2.0", rig.Bin(t), rig.Release120.Bin(t), []string{"--data-dir", "{dir}/data"}, "is version " + rig.Release120.Name() + ", which knows state levels up to 4"},
-		{"to 1.1.0", rig.Bin(t), rig.Release110.Bin(t), []string{"--data-dir", "{dir}/data"}, "is version 1.1.0, which knows state levels up to 3"},
-		{"to 1.0.0", rig.Bin(t), rig.Release100.Bin(t), nil, "is version 1.0.0, which cannot take over from this process: restart pen"},
+		{"from 1.1.0", rig.Release110.Bin, rig.Bin, []string{"--data-dir", "{dir}/data"}, "serves, version 1."},
+		{"from 1.2.0", rig.Release120.Bin, rig.Bin, []string{"--data-dir", "{dir}/data"}, "serves, version 1."},
+		{"from 1.3.0", rig.Release130.Bin, rig.Bin, []string{"--data-dir", "{dir}/data"}, "serves, version 1."},
+		{"from 1.4.0", rig.Release140.Bin, rig.Bin, []string{"--data-dir", "{dir}/data"}, "serves, version 1."},
+		{"from 1.5.0", rig.Release150.Bin, rig.Bin, []string{"--data-dir", "{dir}/data"}, "serves, version 1."},
+		{"to 1.5.0", rig.Bin, rig.Release150.Bin, []string{"--data-dir", "{dir}/data"}, "is version " + rig.Release150.Name() + ", which knows state levels up to 7"},
+		{"to 1.4.0", rig.Bin, rig.Release140.Bin, []string{"--data-dir", "{dir}/data"}, "is version " + rig.Release140.Name() + ", which knows state levels up to 6"},
+		{"to 1.3.0", rig.Bin, rig.Release130.Bin, []string{"--data-dir", "{dir}/data"}, "is version " + rig.Release130.Name() + ", which knows state levels up to 5"},
+		{"to 1.2.0", rig.Bin, rig.Release120.Bin, []string{"--data-dir", "{dir}/data"}, "is version " + rig.Release120.Name() + ", which knows state levels up to 4"},
+		{"to 1.1.0", rig.Bin, rig.Release110.Bin, []string{"--data-dir", "{dir}/data"}, "is version 1.1.0, which knows state levels up to 3"},
+		{"to 1.0.0", rig.Bin, rig.Release100.Bin, nil, "is version 1.0.0, which cannot take over from this process: restart pen"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			from, to := c.from(t), c.to(t)
 			s := &side{t: t, bin: rig.Dir(t), dir: rig.Dir(t), block: rig.NewBlock(t)}
 			install := func(from string) {
 				must(t, exec.Command("install", filepath.Join(from, "pen"), filepath.Join(from, "penctl"), s.bin).Run())
 			}
-			install(c.from)
+			install(from)
 			s.start(append(c.args, "-X", "{listen}", "{a}")...)
 			defer s.ask("exit") // whichever process serves by then
 			s.ask("timeout 7")
-			install(c.to)
+			install(to)
 			if got := s.ask("upgrade"); !strings.Contains(got, c.want) {
 				t.Errorf("got %q, want %q in it", got, c.want)
 			}

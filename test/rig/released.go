@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 // Release is a released version. What it wrote and what it was told keeps working.
@@ -77,7 +78,7 @@ var releaseBins struct {
 // Bin returns a directory with the release's pen and penctl, which every user may run.
 // They are built from the history of this checkout once, and kept in the user's cache
 // directory, below pen-releases. Where the history is cut off the test is skipped, with
-// PEN_CI, too: .ci/run fetches it if it can.
+// PEN_CI, too: .ci/run fetches it if it can. Only the last tier builds an older release or a variant.
 func (r Release) Bin(t testing.TB) string {
 	t.Helper()
 	return r.VariantBin(t, Variant{})
@@ -86,6 +87,9 @@ func (r Release) Bin(t testing.TB) string {
 // VariantBin is Bin for a variant of the release.
 func (r Release) VariantBin(t testing.TB, v Variant) string {
 	t.Helper()
+	if r != LastRelease || len(v.Edits) > 0 || v.Tags != "" {
+		tier.OnlyLong(t, "needs another build of release "+r.Version)
+	}
 	if out, err := exec.Command("git", "cat-file", "-e", r.Commit+"^{commit}").CombinedOutput(); err != nil {
 		t.Skipf("needs release %s, commit %s, in the history of this checkout (git fetch --unshallow): %v: %s", r.Version, r.Commit[:7], err, out)
 	}

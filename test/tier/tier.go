@@ -1,8 +1,8 @@
 // Package tier skips the tests that do not belong to the tier being run. PEN_TIER names it:
 //
 //	quick  make test: any user, and nothing but Go and the system's shell
-//	root   make test-root: also what needs root or another program, or waits out a timeout
-//	long   make test-long: also what go test -short leaves out
+//	root   make test-root and .ci/run: also what needs root, another program or seconds of time
+//	long   make test-long and .ci/run full: also what needs another build of pen
 //
 // Without the variable, go test runs whatever the machine allows.
 package tier
@@ -13,15 +13,24 @@ import (
 	"testing"
 )
 
-// Quick reports whether this is the first tier. It fails the test if PEN_TIER names no tier.
-func Quick(t testing.TB) bool {
+// Heavy is the reason of NotQuick for a test that costs seconds of CPU time.
+const Heavy = "is heavy"
+
+// current returns PEN_TIER. It fails the test if that names no tier.
+func current(t testing.TB) string {
 	t.Helper()
 	// Read during the test, so that go test keeps a cached result for each tier.
 	name := os.Getenv("PEN_TIER")
 	if name != "" && name != "quick" && name != "root" && name != "long" {
 		t.Fatalf("PEN_TIER is %q; the tiers are quick, root and long", name)
 	}
-	return name == "quick"
+	return name
+}
+
+// Quick reports whether this is the first tier.
+func Quick(t testing.TB) bool {
+	t.Helper()
+	return current(t) == "quick"
 }
 
 // NotQuick skips the test in the first tier, for a reason such as "waits out a timeout".
@@ -30,6 +39,26 @@ func NotQuick(t testing.TB, reason string) {
 	if Quick(t) {
 		t.Skipf("%s: left to make test-root", reason)
 	}
+}
+
+// OnlyLong skips the test in the first two tiers, for a reason such as "needs another build".
+func OnlyLong(t testing.TB, reason string) {
+	t.Helper()
+	if name := current(t); name == "quick" || name == "root" {
+		t.Skipf("%s: left to make test-long", reason)
+	}
+}
+
+// AllocsPerRun is testing.AllocsPerRun for a count that depends on inlining. The first tier compiles
+// without that, so there it runs f as often, but returns 0.
+func AllocsPerRun(t testing.TB, runs int, f func()) float64 {
+	t.Helper()
+	n := testing.AllocsPerRun(runs, f)
+	if Quick(t) {
+		t.Log("allocations are not counted without inlining: left to make test-root")
+		return 0
+	}
+	return n
 }
 
 // NoPauses skips the test in make stress, which pauses its processes, for a reason such as

@@ -46,3 +46,28 @@ func TestNeed(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyLong(t *testing.T) {
+	for name, want := range map[string]string{"quick": "skipped", "root": "skipped", "long": "run", "": "run"} {
+		t.Setenv("PEN_TIER", name)
+		o := outcome{t, make(chan string)}
+		go func() {
+			OnlyLong(o, "needs another build")
+			o.end("run")
+		}()
+		if got := <-o.ended; got != want {
+			t.Errorf("in the tier %q the test is %s, want %s", name, got, want)
+		}
+	}
+}
+
+func TestAllocsPerRun(t *testing.T) {
+	var kept []byte
+	for name, want := range map[string]float64{"quick": 0, "root": 1, "": 1} {
+		t.Setenv("PEN_TIER", name)
+		kept = nil
+		if got := AllocsPerRun(t, 10, func() { kept = make([]byte, 100) }); got != want || kept == nil {
+			t.Errorf("in the tier %q: got %v allocations and %d bytes, want %v and 100", name, got, len(kept), want)
+		}
+	}
+}

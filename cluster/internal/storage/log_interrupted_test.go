@@ -7,11 +7,14 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"pen/test/tier"
 )
 
 // A node stops, or its disk does, while raft is in the middle of a change. Whichever operation is
 // the last, the log opens again, as it was before or after, and takes entries.
 func TestLogOpensAfterAStopAtEveryStep(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	const before = 10
 	for _, c := range []struct {
 		name   string

@@ -10,6 +10,7 @@ import (
 
 	"pen/cluster/internal/election"
 	"pen/test/racedetector"
+	"pen/test/tier"
 )
 
 // fewFaults bounds the worlds that also get a cut link or a flaw, or run under the race detector.
@@ -112,6 +113,7 @@ func relieves(m, holder machine) bool {
 }
 
 func TestEverySituation(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
 	type tally struct {
 		count, faults int
 		simplest      world

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 // TestRefusingCostsNoMemory: who refuses a flood of clients and counts the entries that decide
@@ -20,7 +21,7 @@ func TestRefusingCostsNoMemory(t *testing.T) {
 		}
 	}
 	refuse() // makes the counters of the list
-	if n := testing.AllocsPerRun(100, refuse); n != 0 {
+	if n := tier.AllocsPerRun(t, 100, refuse); n != 0 {
 		t.Errorf("%v allocations for a client that is refused", n)
 	}
 	if who, at := w.lastRefused[RefusedACL].Read(); who != client || at.IsZero() {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 // shop has a server for each name, and a gap for "-".
@@ -59,7 +60,7 @@ func TestServerOfARequest(t *testing.T) {
 		"Cookie: route=2":                                    state.None,
 	} {
 		request, got := head(fields), 0
-		if n := testing.AllocsPerRun(1, func() { got = now.Server(request) }); got != want || n != 0 {
+		if n := tier.AllocsPerRun(t, 1, func() { got = now.Server(request) }); got != want || n != 0 {
 			t.Errorf("%q: server %d with %v allocations, want %d with none", fields, got, n, want)
 		}
 	}

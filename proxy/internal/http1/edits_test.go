@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 // rulesOf reads lines such as "request set NAME VALUE".
@@ -140,7 +141,7 @@ func TestEditsAllocateNothing(t *testing.T) {
 	d := editing(edits, 0)
 	request, response := []byte(crlfs("GET /a/b HTTP/1.1|Host: a-rather-long-name.of.a.shop.example.com|Connection: keep-alive||")), []byte(answer)
 	var out, scratch []byte
-	if n := testing.AllocsPerRun(100, func() {
+	if n := tier.AllocsPerRun(t, 100, func() {
 		out, _, _ = d.FromClient(out[:0], request, func([]byte) bool { return true })
 		d.EditResponses(&scratch, response, "c=1")
 	}); n != 0 || !bytes.HasPrefix(out, []byte("GET /b ")) || !bytes.Contains(scratch, []byte("c=1")) {

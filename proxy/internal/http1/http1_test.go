@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"pen/state"
+	"pen/test/tier"
 )
 
 // outcome is what becomes of what a client sends, and comes in pieces of that size: what goes on to
@@ -285,7 +286,7 @@ func TestNothingIsAllocated(t *testing.T) {
 	out, pending := make([]byte, 0, 1024), make([]Request, 0, 2)
 	q := &queue{}
 	answers := ResponseParser{Pending: q}
-	n := testing.AllocsPerRun(100, func() {
+	n := tier.AllocsPerRun(t, 100, func() {
 		out, pending = out[:0], pending[:0]
 		for in, ev := sent, HeadRead; ev != NeedsMore; {
 			var n int

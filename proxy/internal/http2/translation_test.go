@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	h2 "golang.org/x/net/http2"
+
+	"pen/test/tier"
 )
 
 const (
@@ -275,7 +277,7 @@ func BenchmarkRequest(b *testing.B) {
 }
 
 func TestRequestAllocatesNothing(t *testing.T) {
-	if n := testing.AllocsPerRun(100, repeatedRequest(t)); n > 0 {
+	if n := tier.AllocsPerRun(t, 100, repeatedRequest(t)); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
