@@ -2,18 +2,26 @@ package proxy
 
 import "time"
 
-// serverFlushTime is how long CloseServer lets buffered data be delivered. A slow or vanished client
-// would otherwise keep the server in use for minutes.
+// serverFlushTime is how long an operator's `close` lets buffered data be delivered to a server.
 const serverFlushTime = 300 * time.Millisecond
 
-// CloseConnection closes the connection in a slot at once. It reports whether there was one.
-func (p *Proxy) CloseConnection(service string, slot int) bool {
+// CloseConnection closes the connection in a slot, and reports whether there was one. It does not wait
+// for buffered data to be delivered.
+func (p *Proxy) CloseConnection(service string, slot int) (found bool) {
 	f := p.frontend(service)
 	if f == nil {
 		return false
 	}
-	all, _ := endConns(p.engine, f, inSlot(slot))
-	return all > 0
+	match := byStats(inSlot(slot))
+	for _, here := range p.engine.forEachConn(f, func(c *loopConn, r *iterResult) {
+		if match(c) {
+			r.all++
+			c.flushOrCut(ClosedByOperator)
+		}
+	}) {
+		found = found || here.all > 0
+	}
+	return found
 }
 
 // CloseServer closes all connections to the server with that index, and returns how many of them
@@ -23,58 +31,82 @@ func (p *Proxy) CloseServer(service string, index int) int {
 	if f == nil {
 		return 0
 	}
-	return p.engine.endConnsSoon(f, func(c *ConnStats) bool { return c.Server == index }) +
-		p.engine.endConnsSoon(removedServices, p.ToServer(service, index))
+	return p.engine.freeServer(f, byStats(func(c *ConnStats) bool { return c.Server == index })) +
+		p.engine.freeServer(removedServices, byStats(p.ToServer(service, index)))
 }
 
-// endConnsSoon is endConns with a limit of serverFlushTime.
-func (e *engine) endConnsSoon(f *frontend, match func(*ConnStats) bool) (clients int) {
-	_, clients = endConns(e, f, match)
-	if e.forEachClosing(f, match, func(*loopConn) {}) > 0 {
-		time.Sleep(serverFlushTime)
-		e.forEachClosing(f, match, func(c *loopConn) { c.loop.abort(c.conn) })
-	}
+// freeServer is endServerConns with an end for the clients too. A slow or vanished one would
+// otherwise keep its server counted as in use for minutes.
+func (e *engine) freeServer(f *frontend, match func(*loopConn) bool) (clients int) {
+	clients = e.endServerConns(f, match, ClosedByOperator, serverFlushTime)
+	e.forEachConn(f, func(c *loopConn, _ *iterResult) {
+		if c.isEnding() && match(c) {
+			c.loop.abort(c.conn)
+		}
+	})
 	return clients
 }
 
-// forEachClosing calls do for the matching connections that only deliver their last data, and
-// returns their number.
-func (e *engine) forEachClosing(f *frontend, match func(*ConnStats) bool, do func(*loopConn)) (n int) {
-	for _, here := range e.forEachConn(f, func(c *loopConn, r *iterResult) {
-		if c.phase == phaseClosing && match(new(c.stats())) {
-			r.all++
-			do(c)
-		}
-	}) {
-		n += here.all
-	}
-	return n
-}
-
-// CloseConnections closes the client connections that match, and returns their number.
+// CloseConnections closes the client connections that match, and returns their number. Their servers
+// get nothing after it has returned, which takes about serverFlushTime at most.
 func (p *Proxy) CloseConnections(service string, match func(*ConnStats) bool) int {
 	f := p.frontend(service)
 	if f == nil {
 		return 0
 	}
-	_, clients := endConns(p.engine, f, func(c *ConnStats) bool { return !c.Idler && match(c) })
+	return p.engine.endServerConns(f, byStats(func(c *ConnStats) bool { return !c.Idler && match(c) }), ClosedByOperator, serverFlushTime)
+}
+
+func byStats(match func(*ConnStats) bool) func(*loopConn) bool {
+	return func(c *loopConn) bool { return match(new(c.stats())) }
+}
+
+// endServerConns ends the connections of f that match, and returns how many of them had a client. When
+// it returns, their servers get no more data, while what those have answered still reaches the clients.
+//
+// Buffered data may be delivered to a server for the time of grace, unless that fails its checks. With
+// a grace, match is called once more for the connections that are then still ending.
+func (e *engine) endServerConns(f *frontend, match func(*loopConn) bool, why Cause, grace time.Duration) (clients int) {
+	ending := 0
+	for _, here := range e.forEachConn(f, func(c *loopConn, r *iterResult) {
+		if !match(c) {
+			return
+		}
+		if !c.half[clientSide].is(isIdler) {
+			r.all++
+		}
+		if grace > 0 {
+			c.flushOrCut(why)
+		} else {
+			c.loop.cutServer(c.conn, why)
+		}
+		if c.isEnding() {
+			r.ending++
+		}
+	}) {
+		clients, ending = clients+here.all, ending+here.ending
+	}
+	if ending > 0 && grace > 0 {
+		time.Sleep(grace)
+		e.forEachConn(f, func(c *loopConn, _ *iterResult) {
+			if c.isEnding() && match(c) {
+				c.loop.cutServer(c.conn, why)
+			}
+		})
+	}
 	return clients
 }
 
-// endConns ends the connections of f that match, and returns how many were ended, and how many of
-// these had a client.
-func endConns(e *engine, f *frontend, match func(*ConnStats) bool) (all, clients int) {
-	for _, here := range e.forEachConn(f, func(c *loopConn, r *iterResult) {
-		if st := c.stats(); match(&st) {
-			r.all++
-			if !st.Idler {
-				r.conns = append(r.conns, st)
-			}
-			c.endByOperator()
-		}
-	}) {
-		all += here.all
-		clients += len(here.conns)
+// flushOrCut ends the connection. Buffered data goes only to a server that passes its checks.
+func (c *loopConn) flushOrCut(why Cause) {
+	if c.server != nil && c.server.FailsChecks() {
+		c.loop.cutServer(c.conn, why)
+	} else {
+		c.loop.flushAndClose(c.conn, why)
 	}
-	return all, clients
+}
+
+// isEnding reports whether c only delivers its last data.
+func (c *conn) isEnding() bool {
+	return c.phase == phaseClosing || c.phase == phaseOpen && c.half[serverSide].fd < 0
 }

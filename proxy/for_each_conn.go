@@ -21,8 +21,9 @@ func (e *engine) forEachConn(f *frontend, look func(*loopConn, *iterResult)) []i
 
 // iterResult accumulates the result of one iteration.
 type iterResult struct {
-	conns []ConnStats // maybe not all of them
-	all   int
+	conns  []ConnStats // maybe not all of them
+	all    int
+	ending int // see endServerConns
 }
 
 // countTraffic brings the counters of f's servers and clients up to date.

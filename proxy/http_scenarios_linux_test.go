@@ -98,6 +98,20 @@ var httpScenarios = []httpScenario{
 		}
 		s.want(s.do("GET", "/", nil), "error")
 	}},
+	{name: "a failed server's response in progress is reset, and its idle clients move on", run: func(s *httpRig) {
+		cutAll := func() int {
+			return s.engine.endServerConns(s.frontend(""), func(c *loopConn) bool { return c.reachesServer() }, ServerDown, 0)
+		}
+		body := s.stream()
+		s.want(fmt.Sprint(cutAll()), "1")
+		if _, err := io.ReadAll(body); err == nil || s.requests.Err() != nil {
+			s.t.Errorf("the response ends with %v, want a reset", err)
+		}
+		s.own()
+		s.awaitIdle()
+		cutAll()
+		s.own()
+	}},
 	{name: "a server that refuses connections is skipped", run: func(s *httpRig) {
 		s.route("*/api", "api", refusing(s.t), s.newSite("api").address, refusing(s.t))
 		s.route("*/away", "away", refusing(s.t))

@@ -51,8 +51,7 @@ func (p *Proxy) Leftovers(match func(*ConnStats) bool, limit int) (conns []ConnS
 
 // CloseLeftovers is CloseConnections for the services that have been removed.
 func (p *Proxy) CloseLeftovers(match func(*ConnStats) bool) int {
-	_, clients := endConns(p.engine, removedServices, match)
-	return clients
+	return p.engine.endServerConns(removedServices, byStats(match), ClosedByOperator, serverFlushTime)
 }
 
 // serverStats returns the up-to-date statistics of f's servers, including leftovers.

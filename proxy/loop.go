@@ -33,6 +33,7 @@ type loop struct {
 	hellos           map[int32]awaitedHello    // by slab index, in phaseClientHello
 	handshakes       map[int32]*handshake      // by slab index, in phaseHandshake and phaseServerHandshake
 	sessions         map[int32]*loopSession    // by slab index, in phaseMultiplexed
+	lastAnswers      map[int32]lastAnswers     // by slab index, see cutServer
 	dirty, dirtyNext []*loopSession            // see markDirty
 	spareStreams     []*loopStream             // at most streamsSpare
 	serverConns      map[int32]*serverConn     // by id
@@ -112,6 +113,7 @@ func newLoop(e *engine, index int) (*loop, error) {
 	}
 	l.flows.engineCounts = &e.flowCounts
 	l.conns.free, l.queued = noConn, map[int32]*backend.Waiter{}
+	l.lastAnswers = map[int32]lastAnswers{}
 	l.hellos, l.handshakes = map[int32]awaitedHello{}, map[int32]*handshake{}
 	l.sessions, l.serverConns = map[int32]*loopSession{}, map[int32]*serverConn{}
 	l.promotions.candidates, l.promotions.promoted = map[int32]*candidate{}, map[int32]*promotedConn{}

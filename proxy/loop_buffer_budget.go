@@ -135,6 +135,7 @@ func (l *loop) heldBy(c *conn) (bytes int) {
 			bytes += len(h.tls.transport.unsent)
 		}
 	}
+	bytes += len(l.lastAnswers[c.index].data)
 	switch {
 	case c.phase == phaseMultiplexed:
 		bytes += l.sessions[c.index].protocol.Buffered()

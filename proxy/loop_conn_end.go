@@ -16,6 +16,15 @@ func (l *loop) flushAndClose(c *conn, why Cause) {
 	phases[c.phase].end(l, c, why)
 }
 
+// abandonFlush is flushAndClose for a connection that is being flushed already. The kernel must not
+// go on with that either, as it would for a stream that is complete.
+func (l *loop) abandonFlush(c *conn) {
+	if fd := c.half[serverSide].fd; fd >= 0 && sock.Unacked(fd) > 0 {
+		sock.ResetOnClose(fd)
+	}
+	l.abort(c)
+}
+
 // endRelay is flushAndClose for an open connection.
 func (l *loop) endRelay(c *conn) {
 	if c.half[clientSide].is(isStream | isIdler) {
@@ -184,6 +193,7 @@ func (l *loop) close(c *conn) {
 func (l *loop) uncountServer(c *conn) {
 	if c.server != nil {
 		l.onServerData(c)
+		delete(l.lastAnswers, c.index)
 		c.frontend.backend.Release(c.server)
 	}
 }
@@ -194,7 +204,3 @@ func (l *loop) closeHalf(h *half) {
 	h.fd, h.tls = -1, nil
 	h.gen++
 }
-
-// endByOperator closes the connection after flushing buffered data. A second call need not wait for
-// the flush.
-func (c *loopConn) endByOperator() { c.loop.flushAndClose(c.conn, ClosedByOperator) }

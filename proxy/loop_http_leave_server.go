@@ -63,6 +63,7 @@ func (l *loop) leaveServer(c *conn, h *httpState, why Cause) {
 // dropServer frees all that c has of its server.
 func (l *loop) dropServer(c *conn, h *httpState, reusable bool) {
 	l.onServerData(c)
+	delete(l.lastAnswers, c.index)
 	l.pool.discard(&h.repeat)
 	h.responseDue, h.ackDue = 0, 0
 	if !reusable || !l.park(c, h) {

@@ -12,6 +12,8 @@ func (l *loop) recv(c *conn, h *half, b []byte) (n int, err sock.Errno) {
 	switch {
 	case h.is(isStream):
 		n, err = l.recvStream(l.http.at(c.index), b)
+	case h.fd < 0:
+		n, err = l.recvLastAnswers(c, b)
 	case h.is(speaksHTTP2):
 		n, err = l.http.at(c.index).server.recv(b)
 	case h.tls == nil:

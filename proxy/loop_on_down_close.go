@@ -19,7 +19,7 @@ func endProbeFD(fd sock.FD, asked time.Duration, keepalive bool) (unanswered boo
 // probeServer starts keepalive probes on the server's side, if the server is v.
 func (c *loopConn) probeServer(v *backend.Server) {
 	switch {
-	case c.server != v || v.Path() != "":
+	case c.server != v || v.Path() != "" || !c.reachesServer():
 	case c.phase == phaseOpen:
 		sock.SetKeepalive(c.half[serverSide].fd, probeKeepalive)
 	case c.phase == phasePromoted:
@@ -27,25 +27,14 @@ func (c *loopConn) probeServer(v *backend.Server) {
 	}
 }
 
-// endProbeOrClose stops the probes on a connection to v. If they went unanswered and v is gone, it
-// closes the connection. It reports whether it did.
-func (c *loopConn) endProbeOrClose(v *backend.Server, asked time.Duration, gone bool) bool {
-	if c.server == v && c.phase == phasePromoted && gone && c.loop.promotedPeerIsGone(c.conn, serverSide) {
-		c.loop.closeWithCause(c.conn, ServerUnreachable)
-		return true
-	}
-	if c.server != v || c.phase != phaseOpen || v.Path() != "" ||
-		!endProbeFD(c.half[serverSide].fd, asked, c.frontend.settings.Load().Keepalive) || !gone {
+// endProbe stops the probes on a connection to v. It reports whether the connection is lost: they
+// went unanswered, and v is gone.
+func (c *loopConn) endProbe(v *backend.Server, asked time.Duration, gone bool) (lost bool) {
+	switch {
+	case c.server != v || v.Path() != "" || !c.reachesServer():
 		return false
+	case c.phase == phasePromoted:
+		return gone && c.loop.promotedPeerIsGone(c.conn, serverSide)
 	}
-	if c.half[clientSide].is(speaksHTTP) {
-		if h := c.loop.http.at(c.index); h.reused && !h.Answered() {
-			c.loop.leaveDeadServer(c.conn, h)
-			return true
-		}
-	}
-	c.half[serverSide].flags |= readEnded | readFailed | writeFailed
-	c.loop.setCause(c.conn, ServerUnreachable)
-	c.loop.closeWhenFlushed(c.conn)
-	return true
+	return c.phase == phaseOpen && endProbeFD(c.half[serverSide].fd, asked, c.frontend.settings.Load().Keepalive) && gone
 }

@@ -246,7 +246,7 @@ func init() {
 			onEvent:     (*loop).onRelayEvent,
 			deadline:    after(lingerTimeout),
 			onTimer:     (*loop).relay,
-			end:         by((*loop).abort),
+			end:         by((*loop).abandonFlush),
 			settle:      noAction,
 			release:     (*loop).uncountServer,
 			cause:       (*conn).relayCause,

@@ -13,7 +13,7 @@ import (
 // minutes. At the end of on_down_after in a backend.Outage, a server's connections are probed with
 // TCP keepalive, and those that get no answer are closed. A server that merely refuses new
 // connections, because it is shutting down or full, keeps its established ones.
-// The loops probe and close in loop_on_down_close.go.
+// The loops probe in loop_on_down_close.go.
 
 // probeTimeout is how long a probed peer has to acknowledge anything, see keepaliveResult.
 const probeTimeout = 4 * time.Second
@@ -56,14 +56,8 @@ func (p *Proxy) probeConns(f *frontend, servers []*backend.Server) (end func(gon
 	began := time.Now()
 	return func(gone []*backend.Server) {
 		for _, v := range servers {
-			isGone, ended := slices.Contains(gone, v), 0
-			for _, here := range p.engine.forEachConn(f, func(c *loopConn, r *iterResult) {
-				if c.endProbeOrClose(v, time.Since(began), isGone) {
-					r.all++
-				}
-			}) {
-				ended += here.all
-			}
+			isGone, asked := slices.Contains(gone, v), time.Since(began)
+			ended := p.engine.endServerConns(f, func(c *loopConn) bool { return c.endProbe(v, asked, isGone) }, ServerUnreachable, 0)
 			if ended > 0 {
 				f.lostServer.Add(uint64(ended))
 				f.log.Warn("connections closed, their server is gone", "service", f.name, v.Attrs(), "connections", ended)

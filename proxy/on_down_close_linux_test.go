@@ -230,7 +230,7 @@ func TestAServerThatEndsKeepsItsConnections(t *testing.T) {
 		n := 0
 		s.engine.forEachConn(s.frontend(""), func(c *loopConn, _ *iterResult) { c.probeServer(v) })
 		for _, here := range s.engine.forEachConn(s.frontend(""), func(c *loopConn, r *iterResult) {
-			if c.endProbeOrClose(v, 2*probeTimeout, true) {
+			if c.endProbe(v, 2*probeTimeout, true) {
 				r.all++
 			}
 		}) {

@@ -7,6 +7,9 @@ import (
 	"pen/state"
 )
 
+// FailsChecks reports whether health checks have marked v as down.
+func (v *Server) FailsChecks() bool { return v.down.Load() != nil }
+
 // mustReset reports whether `on_down reset` ends the connections to v. It spares them while clients
 // would be sent to v again, for lack of a better server.
 func (s *Service) mustReset(v *Server, now state.Time) bool {

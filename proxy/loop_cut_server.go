@@ -1,0 +1,103 @@
+package proxy
+
+import (
+	"syscall"
+
+	"pen/proxy/internal/sock"
+)
+
+// Only the close of a socket makes the kernel give up what it has not delivered, and that also
+// discards what it has received. So a server's last answers are read first. They then stand in for
+// the socket, and reach the client like those of a server that has sent a reset.
+
+// lastAnswers is what was unread in a server's socket when cutServer closed it.
+type lastAnswers struct {
+	data     []byte
+	finished bool // EOF followed
+}
+
+// reachesServer reports whether c is a TCP connection whose data can still get to its server.
+func (c *conn) reachesServer() bool {
+	return c.phase == phasePromoted || c.holdsStream() && c.half[serverSide].fd >= 0
+}
+
+// cutServer ends a connection so that its server gets nothing more, not even from the kernel. The
+// client still gets what the server has answered. c may be in any phase.
+func (l *loop) cutServer(c *conn, why Cause) {
+	d, u := &c.half[clientSide], &c.half[serverSide]
+	if c.phase != phaseOpen && c.phase != phaseClosing || d.is(isIdler) {
+		if u.fd >= 0 && c.phase != phaseFlow {
+			sock.ResetOnClose(u.fd)
+		}
+		l.flushAndClose(c, why)
+		return
+	}
+	if u.fd < 0 {
+		return // it has been cut before
+	}
+	if why == ServerUnreachable && c.phase == phaseOpen && d.is(speaksHTTP) {
+		if h := l.http.at(c.index); h.reused && !h.Answered() {
+			l.leaveDeadServer(c, h)
+			return
+		}
+	}
+	l.setCause(c, why)
+	if d.is(isCandidate) {
+		l.dropCandidate(c)
+	}
+	between := d.flags&(speaksHTTP|isStream) == speaksHTTP && l.isBetweenRequests(c)
+	if between {
+		u.flags |= readEnded
+		u.sendCloseNotify()
+	} else {
+		l.keepLastAnswers(c)
+		sock.ResetOnClose(u.fd)
+	}
+	l.closeServerHalf(c)
+	u.flags = u.flags&^(writable|useSplice|speaksHTTP2) | noSplice
+	if d.pending != nil {
+		l.dropPending(d)
+	}
+	switch {
+	case d.is(isStream):
+		l.relay(c) // ends it like any stream whose server has failed
+		return
+	case between || d.is(readEnded):
+		d.flags |= readEnded
+	default:
+		d.flags |= readEnded | readFailed
+	}
+	l.closeWhenFlushed(c)
+}
+
+// keepLastAnswers reads what has arrived from c's server, but does not follow one that keeps sending.
+// Beside the socket, package tls may hold some records; HTTP/2 bounds its share by itself.
+func (l *loop) keepLastAnswers(c *conn) {
+	u := &c.half[serverSide]
+	if u.is(readEnded) {
+		return
+	}
+	u.flags |= readable | readUntilEAGAIN
+	held, _ := sock.Buffered(u.fd)
+	var last lastAnswers
+	for len(last.data) <= held+bufferSize || u.is(speaksHTTP2) {
+		n, _ := l.recv(c, u, l.buf)
+		if last.finished = n == 0; n <= 0 {
+			break
+		}
+		last.data = append(last.data, l.buf[:n]...)
+	}
+	l.lastAnswers[c.index] = last
+}
+
+// recvLastAnswers is recv for a server that has been cut off.
+func (l *loop) recvLastAnswers(c *conn, b []byte) (int, sock.Errno) {
+	last := l.lastAnswers[c.index]
+	if len(last.data) == 0 && !last.finished {
+		return -1, syscall.ECONNRESET
+	}
+	n := copy(b, last.data)
+	last.data = last.data[n:]
+	l.lastAnswers[c.index] = last
+	return n, 0
+}
