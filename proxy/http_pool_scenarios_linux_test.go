@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -119,6 +120,15 @@ var poolScenarios = []httpScenario{
 			s.want(fmt.Sprint(s.Servers("")[own.index].Failures), "1")
 		}
 	}},
+	{name: "a POST that is never acknowledged gets 502 in the end", run: func(s *httpRig) {
+		if s.pools() {
+			own := s.own()
+			s.set(state.OptOnDownAfter, state.Int(600))
+			s.set(state.OptTimeout, state.Int(1))
+			s.want(s.sendToDeaf(own, "POST", strings.NewReader("order"), func() { s.skipAckPatience(5 * time.Minute) })[:3], "502")
+			s.want(fmt.Sprint(s.Servers("")[own.index].Failures), "1")
+		}
+	}},
 	{name: "a stream is refused if its server has closed before it arrived", run: func(s *httpRig) {
 		if s.protocol.http2 && !s.protocol.grpc {
 			own := s.own()
@@ -194,6 +204,20 @@ func (s *httpRig) sendToDeadMachine(v *rigSite, method string, body io.Reader) s
 	s.set(state.OptBlacklist, state.Int(600)) // the site still accepts, so a probe would clear a default mark
 	s.set(state.OptTimeout, state.Int(1))
 	return s.sendToDeaf(v, method, body, func() { s.set(state.OptTimeout, state.Int(30)) })
+}
+
+// skipAckPatience waits for a request that will wait longer than least for its acknowledgement, and
+// ends that time.
+func (s *httpRig) skipAckPatience(least time.Duration) {
+	eventually(s.t, "the second wait", func() bool {
+		return slices.ContainsFunc(s.engine.forEachConn(s.frontend(""), func(c *loopConn, r *iterResult) {
+			if l := c.loop; c.phase == phaseOpen && l.http.at(c.index).ackDue > l.tick+ticks(least) {
+				l.http.at(c.index).ackDue = l.tick
+				l.resetTimer(c.conn)
+				r.all++
+			}
+		}), func(r iterResult) bool { return r.all > 0 })
+	})
 }
 
 // serveRaw sends a valid response, and then misbehaves.

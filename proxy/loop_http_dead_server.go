@@ -1,9 +1,17 @@
 package proxy
 
-import "pen/proxy/internal/sock"
+import (
+	"time"
+
+	"pen/proxy/internal/sock"
+)
 
 // While a pool has connections to a machine that has died, no connect to it fails. So a request on
 // such a connection takes the place of the connect: it must be acknowledged within `timeout`.
+
+// minAckPatience is how much longer a request waits if it cannot be repeated, unless on_down_after is
+// longer. That outlasts the restart of a switch.
+const minAckPatience = 30 * time.Second
 
 // sentToServer returns how many bytes of a request have been written to a connection from the pool.
 func (l *loop) sentToServer(c *conn, h *httpState) int {
@@ -27,9 +35,9 @@ func (l *loop) isUnacknowledged(c *conn, h *httpState) bool {
 	return !h.Answered() && outstanding >= l.sentToServer(c, h)
 }
 
-// onAckTimer treats an unacknowledged request as a failed connect, and reports whether it has sent the
-// request again. One that cannot be repeated stays, since it succeeds if the server is back in
-// time. As for any request, on_down and response_timeout decide how long that is.
+// onAckTimer treats an unacknowledged request as a failed connect, and reports whether c has left its
+// server. A request that cannot be repeated waits once more, since it succeeds if the server is back
+// in time. It cannot rely on on_down, which needs failed test connects and another server.
 func (l *loop) onAckTimer(c *conn) bool {
 	h := l.http.at(c.index)
 	if h.ackDue == 0 || h.ackDue > l.tick {
@@ -38,9 +46,13 @@ func (l *loop) onAckTimer(c *conn) bool {
 	if h.ackDue = 0; !l.isUnacknowledged(c, h) {
 		return false
 	}
-	c.frontend.backend.Unacknowledged(c.server, errUnacknowledged, l.stateTime)
-	if h.repeat == nil {
-		return false
+	if !h.ackOverdue {
+		c.frontend.backend.Unacknowledged(c.server, errUnacknowledged, l.stateTime)
+		if h.repeat == nil {
+			patience := max(minAckPatience, time.Duration(c.frontend.settings.Load().OnDownAfter)*time.Second)
+			h.ackDue, h.ackOverdue = l.tick+ticks(patience), true
+			return false
+		}
 	}
 	l.leaveDeadServer(c, h)
 	return true

@@ -219,7 +219,7 @@ func (l *loop) attachIdle(c *conn, h *httpState, s *serverConn) {
 	if h.mayRepeat() {
 		h.repeat = l.pool.store(request)
 	}
-	h.handed, s.sent = len(request), 0
+	h.handed, s.sent, h.ackOverdue = len(request), 0, false
 	if c.server.Path() == "" {
 		h.ackDue = l.tick + ticks(backend.ConnectTimeout(c.frontend.settings.Load()))
 	}

@@ -25,7 +25,7 @@ func (l *loop) onResponseTimer(c *conn) bool {
 		return false
 	}
 	h.responseDue = 0
-	if h.ackDue != 0 && l.isUnacknowledged(c, h) { // it may still turn out to be a failed connect
+	if h.ackDue != 0 && !h.ackOverdue && l.isUnacknowledged(c, h) { // it may still turn out to be a failed connect
 		h.responseDue = l.tick + 1
 		return false
 	}
