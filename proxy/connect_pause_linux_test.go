@@ -35,3 +35,18 @@ func TestAClientThatLeavesAPauseIsLoggedAsSuch(t *testing.T) {
 	resetConn(c)
 	records.ends(ClientLeft)
 }
+
+func TestARequestIsDroppedWhenItsClientLeavesAPause(t *testing.T) {
+	s := newWeb(t, Options{patience: time.Hour}, filepath.Join(t.TempDir(), "s"))
+	records := &seen{t: t}
+	s.SetHooks(Hooks{OnClose: records.visit})
+	for i, waits := range []bool{true, false} {
+		c := s.dial()
+		io.WriteString(c, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\norder")
+		if waits {
+			eventually(t, "the client pauses", func() bool { return s.Stats("").Paused > uint64(i) })
+		}
+		c.Close()
+		records.ends(ClientLeft)
+	}
+}

@@ -50,9 +50,28 @@ func (l *loop) pause(c *conn) bool {
 		return false
 	}
 	c.phase, c.lastActive, c.server = phasePaused, l.tick, nil
+	if c.hasLeftItsRequest() {
+		l.abandonWait(c)
+		return true
+	}
 	l.wheel.add(&l.conns, c, l.deadline(c))
 	l.requestAccept(c.frontend) // its connect no longer counts against pending_max
 	return true
+}
+
+func (l *loop) onPausedEvent(c *conn, side int, events sock.Events) {
+	if c.hasLeftItsRequest() {
+		l.abandonWait(c)
+	} else {
+		l.onWaitingEvent(c, side, events)
+	}
+}
+
+// hasLeftItsRequest reports whether c is an HTTP client that has closed. It may have sent its request
+// again elsewhere. For a TCP client, EOF may be just the end of what it has to deliver.
+func (c *conn) hasLeftItsRequest() bool {
+	d := &c.half[clientSide]
+	return d.is(speaksHTTP) && d.is(peerEnded|readEnded)
 }
 
 func (l *loop) pauseDeadline(c *conn) tick {

@@ -177,7 +177,7 @@ func init() {
 			holdsStream: no,
 		},
 		phasePaused: {
-			onEvent:     (*loop).onWaitingEvent,
+			onEvent:     (*loop).onPausedEvent,
 			deadline:    (*loop).pauseDeadline,
 			onTimer:     ifLate((*loop).endPause),
 			end:         by((*loop).abort),

@@ -11,7 +11,7 @@ func (l *loop) enqueue(c *conn) bool {
 	c.server = nil
 	if h.flags&(peerEnded|readEnded) != 0 {
 		c.phase = phaseConnecting
-		l.abandonQueue(c)
+		l.abandonWait(c)
 		return true
 	}
 	index, gen := c.index, h.gen
@@ -56,13 +56,13 @@ func (l *loop) resumeQueued(c *conn, sel backend.Selection, v *backend.Server) {
 
 func (l *loop) onQueuedEvent(c *conn, _ int, events sock.Events) {
 	if events&(sock.PeerEnded|sock.HungUp|sock.Failed) != 0 {
-		l.abandonQueue(c)
+		l.abandonWait(c)
 	}
 }
 
-// abandonQueue resets a queued client that has sent EOF. A half-close cannot be told from a full
+// abandonWait resets a waiting client that has sent EOF. A half-close cannot be told from a full
 // close, and most such clients are gone.
-func (l *loop) abandonQueue(c *conn) {
+func (l *loop) abandonWait(c *conn) {
 	sock.ResetOnClose(c.half[clientSide].fd)
 	l.closeWithCause(c, ClientLeft)
 }
