@@ -24,7 +24,8 @@ import (
 // A request with a cookie waits for its own server even if others are free, since its session is
 // there. If the queue is full, or after queue_timeout, it takes another.
 //
-// Clients also wait for the check that finds the primary, even if the service has no queue.
+// Even if the service has no queue, clients wait for the check that finds the primary, and for a place
+// after a pause, see awaitsPlace.
 //
 // A queued client counts towards the service's conn_max, but towards no server's limit.
 
@@ -51,6 +52,7 @@ type Waiter struct {
 	port      uint16
 	selection Selection
 	since     time.Time
+	until     time.Time     // replaces queue_timeout after a pause; zero: it does not
 	place     *list.Element // nil: it is not in the queue; guarded by its lock
 }
 
@@ -78,10 +80,11 @@ func (s *Service) Next(sel *Selection, client netip.Addr, now state.Time) (v *Se
 	client = inet.Canonical(client)
 	switch {
 	case sel.stage == awaitingAny && !s.isWorthAnotherTry(cfg, sel, client, now):
-		return nil, s.pauseOrRefuse(cfg, sel, client, now)
+		return nil, s.waitOrRefuse(cfg, sel, client, now)
 	case sel.stage == awaitingAny, sel.stage == awaitingOwn:
 		s.startOver(sel, client, now)
 	case cfg.retriesOwn(sel, now) && s.pauseBudget.take(cfg.ConnMax, now):
+		s.pausesEnd.Store(int64(cfg.slots[sel.index].server.firstFailure()) + cfg.longestRetries().Milliseconds())
 		s.pause(sel, awaitingOwn)
 		return nil, true
 	}
@@ -111,7 +114,7 @@ func (s *Service) Next(sel *Selection, client netip.Addr, now state.Time) (v *Se
 		return v, false
 	}
 	v = s.nextServer(cfg, sel, client, now)
-	return v, v == nil && s.pauseOrRefuse(cfg, sel, client, now)
+	return v, v == nil && s.waitOrRefuse(cfg, sel, client, now)
 }
 
 // nextRegularServer is NextNow for a client that can wait: without the emergency server and without
@@ -141,6 +144,9 @@ func (s *Service) Enqueue(w *Waiter, sel *Selection, client netip.Addr, port uin
 		return false
 	}
 	w.since, w.client, w.port, w.selection = time.Now(), inet.Canonical(client), port, *sel
+	if s.config.Load().Queue.Places == 0 && sel.sawFull && sel.pauses > 0 {
+		w.until = w.since.Add(time.Duration(state.Time(s.pausesEnd.Load())-s.reporter.clock.At(w.since)) * time.Millisecond)
+	}
 	w.place = q.clients.PushBack(w)
 	if q.returning == nil {
 		q.returning = map[int16]int{}
@@ -298,13 +304,17 @@ func (s *Service) expireQueue(now time.Time) time.Duration {
 	emergency := cfg.emergency != nil && cfg.emergency.usable && !cfg.awaitsRole(at) && !cfg.serves(at)
 	for e := q.clients.Front(); e != nil; e = q.clients.Front() {
 		w := e.Value.(*Waiter)
-		switch left := timeout - now.Sub(w.since); {
+		left, why := timeout-now.Sub(w.since), RefusedQueueTimeout
+		if !w.until.IsZero() {
+			left, why = w.until.Sub(now), RefusedServers
+		}
+		switch {
 		case s.refusing.Load():
 			q.giveUp(w, RefusedAllDown)
 		case left > 0 && !emergency:
 			return min(left, queueCheckEvery)
 		default:
-			q.giveUp(w, RefusedQueueTimeout)
+			q.giveUp(w, why)
 		}
 	}
 	return 0

@@ -13,6 +13,9 @@ import (
 // two cases: no server is left, or with `retries` the client's own has failed. Both end at a fixed
 // time after the server's first failure, so that a lasting outage collects no clients.
 //
+// Paused clients return together. If that fills the servers, they wait in the queue until their time
+// is up, even if the service has none.
+//
 // A paused client counts towards conn_max, and holds nothing else. See also pauseBudget.
 
 const (
@@ -80,10 +83,16 @@ func (cfg *serviceConfig) isJustNow(at, now state.Time) bool {
 	return cfg.Protocol == state.TCP && isWithin(cfg.patience, at, now)
 }
 
-// pauseOrRefuse deals with a client for which no server is left, and reports whether it pauses.
-func (s *Service) pauseOrRefuse(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) bool {
-	if cfg.awaitsLastServer(sel, client, now) {
+// waitOrRefuse deals with a client for which no server is left, and reports whether it waits.
+func (s *Service) waitOrRefuse(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) bool {
+	if since := cfg.awaitedFailure(sel, client, now); since != 0 {
+		s.pausesEnd.Store(int64(since) + cfg.patience.Milliseconds())
 		s.pause(sel, awaitingAny)
+		return true
+	}
+	if cfg.awaitsPlace(sel) && now < state.Time(s.pausesEnd.Load()) {
+		sel.stage = exhausted
+		sel.pauses++
 		return true
 	}
 	if sel.stage = exhausted; sel.refusal == RefusedServers && sel.tries == 0 && s.refusing.Load() {
@@ -93,20 +102,26 @@ func (s *Service) pauseOrRefuse(cfg *serviceConfig, sel *Selection, client netip
 	return false
 }
 
-// awaitsLastServer reports whether a client has no server because of failures, of which one has only
-// just begun. Waiting for servers that are full is a matter for the queue.
-func (cfg *serviceConfig) awaitsLastServer(sel *Selection, client netip.Addr, now state.Time) bool {
+// awaitsPlace reports whether a client has found the servers full after a pause, in a service without
+// a queue.
+func (cfg *serviceConfig) awaitsPlace(sel *Selection) bool {
+	return cfg.Queue.Places == 0 && sel.refusal == RefusedServers && sel.sawFull && sel.pauses > 0 && sel.pauses < maxPauses
+}
+
+// awaitedFailure returns the beginning of the latest failure that is worth waiting for, if a client has
+// no server because of failures; otherwise 0. Waiting for servers that are full is a matter for the queue.
+func (cfg *serviceConfig) awaitedFailure(sel *Selection, client netip.Addr, now state.Time) (since state.Time) {
 	if sel.refusal != RefusedServers || sel.sawFull || sel.pauses == maxPauses || cfg.Stubborn && cfg.hasUnmarkedFor(client, now) {
-		return false
+		return 0
 	}
 	for slot := range cfg.allSlots() {
 		v := slot.server
 		if slot.usable && slot != cfg.abuse && cfg.isJustNow(v.firstFailure(), now) && !cfg.mayBeTakenOut(v, now) &&
 			(slot == cfg.emergency || cfg.acls.Permits(slot.acl, client)) {
-			return true
+			since = max(since, v.firstFailure())
 		}
 	}
-	return false
+	return since
 }
 
 // hasUnmarkedFor reports whether a regular server is open to the client, and not just for lack of a
@@ -120,7 +135,7 @@ func (cfg *serviceConfig) hasUnmarkedFor(client netip.Addr, now state.Time) bool
 // isWorthAnotherTry reports whether a client that waits for any server starts over now.
 func (s *Service) isWorthAnotherTry(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) bool {
 	return cfg.hasUnmarkedFor(client, now) || cfg.hasEmergency(now) && cfg.emergency.server.failedAt.Load() == 0 ||
-		cfg.awaitsLastServer(sel, client, now) && s.claimTrial(now)
+		cfg.awaitedFailure(sel, client, now) != 0 && s.claimTrial(now)
 }
 
 // claimTrial lets one paused client per trialInterval find out for all whether a server is back.
@@ -144,7 +159,11 @@ func (cfg *serviceConfig) retriesMarked(sel *Selection, v *Server, now state.Tim
 // deservesRetries reports whether v is marked, but for no longer than the retries of the first client
 // can take, and nothing else speaks against it.
 func (cfg *serviceConfig) deservesRetries(v *Server, now state.Time) bool {
-	longest := time.Duration(cfg.Retries) * (ConnectTimeout(&cfg.Settings) + retryPause)
-	return cfg.Protocol == state.TCP && v.failedAt.Load() != 0 && isWithin(longest, v.firstFailure(), now) &&
+	return cfg.Protocol == state.TCP && v.failedAt.Load() != 0 && isWithin(cfg.longestRetries(), v.firstFailure(), now) &&
 		!cfg.mayBeTakenOut(v, now) && !cfg.isDown(v) && cfg.hasRoomForFailed()
+}
+
+// longestRetries returns how long the retries of one client can take.
+func (cfg *serviceConfig) longestRetries() time.Duration {
+	return time.Duration(cfg.Retries) * (ConnectTimeout(&cfg.Settings) + retryPause)
 }

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -112,6 +113,59 @@ func TestPausedClientsShareTheirConnects(t *testing.T) {
 			t.Errorf("client %d: got %v, waits %v", i, v, mustWait)
 		}
 	}
+}
+
+func TestClientsThatReturnTogetherWaitForAPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.limits(0, 1, 1)
+		w.Blame(w.Server(0), errRefused, w.now)
+		var got []string
+		var next func(sel *Selection, client netip.Addr, v *Server)
+		next = func(sel *Selection, client netip.Addr, v *Server) {
+			mustWait := false
+			if v == nil {
+				v, mustWait = w.Next(sel, client, present())
+			}
+			switch {
+			case v != nil:
+				got = append(got, "served")
+				w.Connected(v, present())
+			case !mustWait:
+				got = append(got, sel.Refusal().String())
+			case sel.Pause(&w.Spec().Settings) == 0:
+				w.Enqueue(&Waiter{Resume: func(sel Selection, v *Server) bool { go next(&sel, client, v); return true }}, sel, client, 0)
+			}
+		}
+		paused := make([]Selection, 3)
+		for i := range paused {
+			paused[i] = w.Select(clientN(i), 1, w.now)
+			w.waitOrRefuse(w.config.Load(), &paused[i], clientN(i), w.now)
+		}
+		want := func(when, all string) {
+			t.Helper()
+			if synctest.Wait(); strings.Join(got, " ") != all {
+				t.Errorf("%s: got %v, want %s", when, got, all)
+			}
+		}
+
+		time.Sleep(time.Second)
+		w.ServerUp(w.Server(0), present())
+		for i := range paused {
+			next(&paused[i], clientN(i), nil)
+		}
+		want("the server is back", "served")
+		next(new(w.Select(clientN(9), 1, present())), clientN(9), nil)
+		want("a newcomer", "served no_server")
+		w.Release(w.Server(0))
+		want("a place is free", "served no_server served")
+		time.Sleep(2*time.Second - time.Millisecond)
+		w.expireQueue(time.Now())
+		want("just before timeout", "served no_server served")
+		time.Sleep(time.Millisecond)
+		w.expireQueue(time.Now())
+		want("timeout after the failure", "served no_server served no_server")
+	})
 }
 
 func TestTheFirstServerToReturnLeavesTheOthersTheirClients(t *testing.T) {

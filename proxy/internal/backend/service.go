@@ -90,6 +90,7 @@ type Service struct {
 	silence      time.Duration // silenceTimeout, less in tests
 	patience     time.Duration // see Options.Patience
 	trialAt      atomic.Int64  // state.Time, see claimTrial
+	pausesEnd    atomic.Int64  // state.Time, when the time of the paused clients is up
 	paused       atomic.Uint64 // clients
 	pauseBudget  pauseBudget
 	failovers    atomic.Uint64
