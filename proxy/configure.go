@@ -155,7 +155,7 @@ func (p *Proxy) finish(c *change) {
 	p.countForeign() // in the tables of client limits that the services have now
 	onStandby := p.servedOnStandby(c.view)
 	for _, f := range c.frontends {
-		f.backend.SetServedOnStandby(onStandby[f.name])
+		f.backend.SetServedOnStandby(onStandby[f.name] || p.supervises(f))
 		p.startBackground(f)
 		for _, ln := range f.listeners {
 			p.engine.configureListener(ln, f.settings.Load())

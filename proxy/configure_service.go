@@ -61,7 +61,7 @@ func (p *Proxy) buildService(view *state.View, sv *state.Service, all map[string
 		requests:  newRequestCounts(&sv.Settings, f.requestLimit.clients.Load()),
 	}
 	b.terms = newTerms(f, view, sv, store, b.router)
-	b.terms.ended = b.terms.ended || p.handedOver
+	b.terms.ended = b.terms.ended || p.handedOver.Load()
 	if old := f.terms.Load(); old != nil && old.agree(b.terms) && old.leadsToSame(b.terms) {
 		b.terms = old
 	}

@@ -21,8 +21,8 @@ type prober struct {
 	frontend *frontend
 }
 
-// HasClients reports whether clients can come to the service.
-func (h prober) HasClients() bool { return h.frontend.hasClients() }
+// HasClients reports whether clients can come to the service, or have stayed after a handover.
+func (h prober) HasClients() bool { return h.frontend.hasClients() || h.proxy.supervises(h.frontend) }
 
 // OwnNetworks returns this machine's addresses. They mean nothing in an Options.Network.
 func (h prober) OwnNetworks() []netip.Prefix {

@@ -117,14 +117,18 @@ func (p *Proxy) FinishHandover() {
 		ln.file, ln.shared = nil, true
 		ln.mu.Unlock()
 	}
-	p.handedOver = true
+	p.handedOver.Store(true)
+	p.updateSupervision()
+	if p.base != nil && !p.closed {
+		base := p.base
+		p.background.Go(func() { p.runSupervision(base) })
+	}
 	for _, f := range *p.frontends.Load() {
 		f.endTerms()
 	}
 	p.mu.Unlock()
 	p.engine.termsChanged.Send()
 	p.closeListeners()
-	p.health.StopChecks() // the new process checks the servers
 }
 
 func (l *loop) recordFlow(c *conn) FlowRecord {

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"errors"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -59,4 +60,23 @@ func TestDrainingNodeResetsOnTheHoldersVerdict(t *testing.T) {
 	v := s.frontend("").backend.Spec().Servers[0]
 	s.apply(state.UpdateHealth{Was: v.Address, Port: v.Port, To: state.Down{Since: present(), Reason: loading}})
 	awaitReset(t, client)
+}
+
+func TestOldProcessResetsOnItsOwnVerdict(t *testing.T) {
+	a := newRedisLike(t)
+	var announced atomic.Int64
+	s := newTestProxy(t, Options{OnServerTransition: func(ServerTransition) { announced.Add(1) }}, a.at)
+	s.checked("redis primary", state.Set{Option: state.OptOnDown, Value: state.Int(int(state.OnDownReset))})
+	client := s.dial()
+	exchange(t, client, "before")
+	s.FinishHandover()
+	exchange(t, client, "after")
+	a.become("slave")
+	awaitReset(t, client)
+	if err := s.Flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if down := s.machine.View().Service("").Servers[0].Down; announced.Load() > 0 || down.Since != 0 {
+		t.Errorf("announced %d transitions and stored %+v, want neither", announced.Load(), down)
+	}
 }

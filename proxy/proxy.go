@@ -132,11 +132,11 @@ type Proxy struct {
 	acls          *acl.Lists      // of the newest view
 	geoip         *acl.Countries  // the GeoIP database
 	closed        bool            // no listener is opened any more
-	handedOver    bool            // see FinishHandover
 	base          context.Context // parent context of the services; nil before Run
 
 	background sync.WaitGroup // services that run
 	health     *backend.Monitor
+	handedOver atomic.Bool // see FinishHandover
 
 	drainBegun wait.Signal // wakes runDrainSweep
 	foreign    foreignConns
@@ -256,7 +256,7 @@ func New(opts Options) *Proxy {
 	p.geoip = acl.NewCountries(opts.Log)
 	p.engine = newEngine(p)
 	p.health = backend.NewMonitor(backend.MonitorOptions{
-		Clock: opts.Clock, CheckOnStandby: opts.CheckOnStandby, Services: p.backends, Serving: p.serving,
+		Clock: opts.Clock, CheckOnStandby: opts.CheckOnStandby, Services: p.backends, Serving: p.speaksForServers,
 		OtherNodeServes: opts.OtherNodeServes, OnTransition: opts.OnServerTransition,
 	})
 	return p

@@ -88,8 +88,5 @@ func (h *Monitor) Allow(programs []string, passwords Passwords) {
 	h.passwords.Store(&passwords)
 }
 
-// StopChecks ends all health checks, until the next Update.
-func (h *Monitor) StopChecks() { h.scheduler.Set(nil) }
-
 // Figures returns the statistics of the health checks.
 func (h *Monitor) Figures() health.Figures { return h.scheduler.Figures() }
