@@ -119,15 +119,19 @@ func (h hangFilter) accepts(v *Server) bool {
 		(h.now == 0 || !v.isHanging() || v.needsTrial(h.now))
 }
 
-// passes is h.accepts for one client, whose own server v may be. If no check would find v hung, the
-// bounds on the service's slots apply to its clients too. So does the rest while v has never
+// passes is h.accepts for one client, whose own server v may be. The bound on unanswered connections
+// applies to it in any case: a web server may answer the check while its application hangs. That on
+// connects applies unless a check would find v not accepting. So does the rest while v has never
 // responded, since nobody can tell then who has waited in vain.
 func (cfg *serviceConfig) passes(h hangFilter, sel *Selection, v *Server, client netip.Addr) bool {
 	if accepted := h.accepts(v); accepted || !sel.isAtHome() {
 		return accepted
 	}
+	if cfg.answersChecks(v) {
+		return v.unanswered.Load() <= h.maxUnanswered
+	}
 	h.now = 0
-	return cfg.answersChecks(v) || h.accepts(v) && v.lastByte.Load() != 0 && cfg.keepsClient(v, client)
+	return h.accepts(v) && v.lastByte.Load() != 0 && cfg.keepsClient(v, client)
 }
 
 // isAvailable reports whether a regular server could take this new client now.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"testing"
+
+	"pen/state"
 )
 
 // Twenty impatient clients come in a second, for three minutes, and one server of three
@@ -155,4 +157,24 @@ func TestHangFilterLeavesAServerWhileOtherLoopsConnect(t *testing.T) {
 	if v.connects.Add(1); !filter.accepts(v) {
 		t.Error("the only server is skipped")
 	}
+}
+
+// A web server may answer the check while its application hangs. The check would notice, however, a
+// server that does not accept, and in a pause of the network none does.
+func TestAPassingCheckKeepsClientsUntilSlotsAreScarce(t *testing.T) {
+	w := newWorld(t, 1)
+	w.set(state.OptHealth, state.Text("http /health"))
+	v := w.holds("10.0.0.1", "A")
+	w.special(1)
+	w.pending.Store(int64(w.Spec().PendingMax / 2))
+	v.connects.Store(w.pending.Load())
+	w.now += 1000
+	w.visits("10.0.0.1", "A")
+
+	w.pending.Store(0)
+	v.connects.Store(0)
+	w.AddUnanswered(v, int64(w.Spec().ConnMax/2-1))
+	w.visits("10.0.0.1", "A")
+	w.AddUnanswered(v, 1)
+	w.visits("10.0.0.1", "B")
 }
