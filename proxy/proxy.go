@@ -87,6 +87,10 @@ type Options struct {
 	// this node is serving. It must not block: the data path calls it.
 	OnServerTransition func(ServerTransition)
 
+	// GatewaySince returns since when this node's gateway has been answering without a gap, or the
+	// zero time. nil means that none is asked. It must not block.
+	GatewaySince func() time.Time
+
 	// FindChallenge asks the other nodes for the response to an ACME challenge, see
 	// Proxy.Challenge. nil means that there are no other nodes.
 	FindChallenge func(ctx context.Context, service, token string) []byte
@@ -257,7 +261,7 @@ func New(opts Options) *Proxy {
 	p.engine = newEngine(p)
 	p.health = backend.NewMonitor(backend.MonitorOptions{
 		Clock: opts.Clock, CheckOnStandby: opts.CheckOnStandby, Services: p.backends, Serving: p.speaksForServers,
-		OtherNodeServes: opts.OtherNodeServes, OnTransition: opts.OnServerTransition,
+		OtherNodeServes: opts.OtherNodeServes, OnTransition: opts.OnServerTransition, GatewaySince: opts.GatewaySince,
 	})
 	return p
 }

@@ -103,6 +103,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	d.logs.SetNode(d.host.name())
 	o := d.proxyOptions(plan)
 	o.OtherNodeServes, o.FindChallenge, o.Survival = m.sharesClients, m.findChallenge, m.survivalOptions(announcer)
+	o.GatewaySince = gatewaySince(announcer)
 	d.certificates = d.newCertificateManager(m.ordersCertificates, m.keys...)
 	d.build(o, m.mayForward, m.followsDNS)
 	m.proxy, m.direct = d.proxy, d.direct
@@ -214,6 +215,21 @@ func gatewayOf(l *config.Local) vip.Gateway {
 		}
 	}
 	return g
+}
+
+// gatewaySince returns proxy.Options.GatewaySince, from the probes of fallback. A neighbour that
+// stands in for the gateway does not count: it may be a guest of the same host.
+func gatewaySince(a holder.Announcer) func() time.Time {
+	watcher, ok := a.(holder.Watcher)
+	if !ok {
+		return nil
+	}
+	return func() time.Time {
+		if r := watcher.FallbackProbe().Result(); r.Gateway && !r.NotRequired && !r.NoRouter {
+			return r.SteadySince
+		}
+		return time.Time{}
+	}
 }
 
 func vipConfig(l *config.Local, log *slog.Logger) vip.Config {

@@ -23,40 +23,58 @@ type Outage struct {
 
 	service *Service
 	control *Server
+	// gatewayFrom is the time from which the gateway must have answered as well; zero: it need not.
+	gatewayFrom time.Time
 }
 
-// maxControlTries is how many servers are asked to be the control, after each failed connect.
-const maxControlTries = 3
+const (
+	// maxControlTries is how many servers are asked to be the control, after each failed connect.
+	// One on this machine may follow.
+	maxControlTries = 3
+	// switchRestart is the least time for an outage that may be one of the whole network.
+	switchRestart = 30 * time.Second
+	// gatewayLead is how long before an outage the gateway must have been answering. A gateway that
+	// has ended one outage by a gap thus has no say in the next, or it could put off the end forever.
+	gatewayLead = 3 * time.Second
+)
 
 // AwaitOutage waits for an outage of servers that have connections, unless `on_down keep`. It
-// returns nil when ctx has ended, and has one caller at a time.
+// returns when on_down_after is to begin, or nil when ctx has ended. It has one caller at a time.
 func (s *Service) AwaitOutage(ctx context.Context) *Outage {
 	for {
 		suspects := s.awaitSuspects(ctx)
 		if suspects == nil {
 			return nil
 		}
-		for _, v := range s.possibleControls(suspects) {
-			if s.machineAnswers(ctx, v) {
-				suspects = slices.DeleteFunc(suspects, func(suspect *Server) bool { return suspect == v })
-				return &Outage{Suspects: suspects, service: s, control: v}
-			}
+		own := s.prober.OwnNetworks()
+		o := s.findOutage(ctx, suspects, own)
+		if o != nil && (o.showsNetwork(own) || o.allowForSwitch(ctx)) {
+			return o
 		}
 	}
 }
 
+// findOutage returns the outage of the suspects, or nil if there is no control.
+func (s *Service) findOutage(ctx context.Context, suspects []*Server, own []netip.Prefix) *Outage {
+	for _, v := range s.possibleControls(suspects, own) {
+		if s.machineAnswers(ctx, v) {
+			suspects = slices.DeleteFunc(suspects, func(suspect *Server) bool { return suspect == v })
+			return &Outage{Suspects: suspects, service: s, control: v}
+		}
+	}
+	return nil
+}
+
 // possibleControls draws some servers, first among those that accepted their last connect.
 // Verdicts are irrelevant: a replica fails its check, and its machine answers. So does that of a
-// suspect that is shutting down, which can be the control for the other suspects. A server on this
-// machine shows nothing about the network, so it is no control for a remote one.
-func (s *Service) possibleControls(suspects []*Server) []*Server {
+// suspect that is shutting down, which can be the control for the other suspects. For a remote
+// suspect, a server on this machine is the last resort.
+func (s *Service) possibleControls(suspects []*Server, own []netip.Prefix) []*Server {
 	cfg, now := s.config.Load(), s.reporter.clock.At(time.Now())
-	own := s.prober.OwnNetworks()
-	anyRemote := slices.ContainsFunc(suspects, func(v *Server) bool { return !v.isLocal(own) })
 	var sound, failed, suspected []*Server
 	for _, i := range rand.Perm(len(cfg.slots)) {
 		switch v := cfg.slots[i].server; {
-		case !cfg.mayBeControl(v, now), len(suspects) == 1 && v == suspects[0], anyRemote && v.isLocal(own):
+		case !cfg.mayBeControl(v, now), len(suspects) == 1 && v == suspects[0]:
 		case slices.Contains(suspects, v):
 			suspected = append(suspected, v)
 		case s.failedConnects(cfg, v) == 0:
@@ -65,8 +83,46 @@ func (s *Service) possibleControls(suspects []*Server) []*Server {
 			failed = append(failed, v)
 		}
 	}
-	all := slices.Concat(sound, failed, suspected)
-	return all[:min(len(all), maxControlTries)]
+	var first, last []*Server
+	remote := anyRemote(suspects, own)
+	for _, v := range slices.Concat(sound, failed, suspected) {
+		if remote && v.isLocal(own) {
+			last = append(last, v)
+		} else {
+			first = append(first, v)
+		}
+	}
+	return slices.Concat(first[:min(len(first), maxControlTries)], last[:min(len(last), 1)])
+}
+
+// showsNetwork reports whether the control's answers rule out a fault of the whole network.
+func (o *Outage) showsNetwork(own []netip.Prefix) bool {
+	return !o.control.isLocal(own) || !anyRemote(o.Suspects, own)
+}
+
+// allowForSwitch makes up for a control that shows nothing about the network, and reports whether
+// the outage lasts. Either the gateway becomes a second control, or on_down_after begins so late
+// that a switch can restart before it ends.
+func (o *Outage) allowForSwitch(ctx context.Context) bool {
+	extra := switchRestart - time.Duration(o.service.config.Load().OnDownAfter)*time.Second
+	if from := time.Now().Add(-gatewayLead); extra > 0 && o.service.gatewayHasAnswered(from) {
+		o.gatewayFrom = from
+		return true
+	}
+	return o.Lasts(ctx, extra)
+}
+
+// gatewayHasAnswered reports whether the gateway is known to have answered ever since that time.
+func (s *Service) gatewayHasAnswered(from time.Time) bool {
+	if s.gatewaySince == nil {
+		return false
+	}
+	since := s.gatewaySince()
+	return !since.IsZero() && !since.After(from)
+}
+
+func anyRemote(servers []*Server, own []netip.Prefix) bool {
+	return slices.ContainsFunc(servers, func(v *Server) bool { return !v.isLocal(own) })
 }
 
 // isLocal reports whether v is on this machine, which has the addresses in own.
@@ -89,7 +145,7 @@ func (s *Service) machineAnswers(ctx context.Context, v *Server) bool {
 	return err == nil || errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// Lasts watches the outage for d. It returns false as soon as the control misses a probe or is
+// Lasts watches the outage for d. It returns false as soon as a control misses a probe or is
 // taken out, no suspect is left, or ctx has ended.
 func (o *Outage) Lasts(ctx context.Context, d time.Duration) bool {
 	s := o.service
@@ -100,6 +156,9 @@ func (o *Outage) Lasts(ctx context.Context, d time.Duration) bool {
 		cfg, now := s.config.Load(), s.reporter.clock.At(time.Now())
 		o.Suspects = slices.DeleteFunc(o.Suspects, func(v *Server) bool { return !s.isSuspect(cfg, v) })
 		if len(o.Suspects) == 0 || !cfg.mayBeControl(o.control, now) || !s.machineAnswers(ctx, o.control) {
+			return false
+		}
+		if !o.gatewayFrom.IsZero() && !s.gatewayHasAnswered(o.gatewayFrom) {
 			return false
 		}
 	}

@@ -35,27 +35,72 @@ func (absentMachines) OwnNetworks() []netip.Prefix {
 	return []netip.Prefix{netip.MustParsePrefix("10.0.1.1/24")}
 }
 
-func TestALocalServerIsNoControlForARemoteOne(t *testing.T) {
+func TestALocalControlWaitsForASwitchToRestart(t *testing.T) {
+	const remote, never = "10.0.1.2", 0
+	dead := absence{0, 999}
 	for _, tt := range []struct {
 		suspect, other string
-		controls       int
+		after          int
+		away           absence
+		noGateway      absence
+		want           int // seconds until the suspect is gone
 	}{
-		{"10.0.1.2", "10.0.1.3", 1},
-		{"10.0.1.2", "10.0.1.1", 0},
-		{"10.0.1.2", "127.0.0.2", 0},
-		{"10.0.1.2", "::1", 0},
-		{"10.0.1.2", "/run/sorry", 0},
-		{"127.0.0.1", "127.0.0.2", 1},
-		{"127.0.0.1", "10.0.1.3", 1},
+		{remote, "10.0.1.3", 4, dead, dead, 4},
+		{remote, "10.0.1.1", 4, dead, dead, 30},
+		{remote, "127.0.0.2", 4, dead, dead, 30},
+		{remote, "::1", 10, dead, dead, 30},
+		{remote, "/run/sorry", 60, dead, dead, 60},
+		{"127.0.0.1", "127.0.0.2", 4, dead, dead, 4},
+		{"127.0.0.1", "10.0.1.3", 4, dead, dead, 4},
+		{remote, "10.0.1.1", 4, absence{0, 28}, dead, never},
+		{remote, "10.0.1.1", 4, dead, absence{-99, -60}, 4},
+		{remote, "10.0.1.1", 10, dead, absence{-99, -60}, 10},
+		{remote, "10.0.1.1", 4, dead, absence{-2, -1}, 30},
+		{remote, "10.0.1.1", 4, dead, absence{1.2, 1.8}, 32},
+		{remote, "10.0.1.1", 4, absence{0, 28}, absence{1, 28}, never},
+		{remote, "10.0.1.1", 60, dead, absence{10, 20}, 60},
 	} {
-		w := newWorld(t, 0)
-		w.prober = absentMachines{}
-		for i, host := range []string{tt.suspect, tt.other} {
-			ip, _ := netip.ParseAddr(host) // a path has none
-			w.server(i, func(srv *state.Server) { srv.Address = state.Address{Host: host, IP: ip} }, 0)
+		synctest.Test(t, func(t *testing.T) {
+			w, began := newWorld(t, 0), time.Now()
+			w.set(state.OptOnDownAfter, state.Int(tt.after))
+			w.prober = absentMachines{began: began, away: [2]absence{tt.away}}
+			w.gatewaySince = func() time.Time {
+				switch at := time.Since(began).Seconds(); {
+				case at < tt.noGateway.from:
+					return began.Add(-time.Hour)
+				case at < tt.noGateway.to || tt.noGateway == dead:
+					return time.Time{}
+				}
+				return began.Add(time.Duration(tt.noGateway.to * float64(time.Second)))
+			}
+			for i, host := range []string{tt.suspect, tt.other} {
+				ip, _ := netip.ParseAddr(host) // a path has none
+				w.server(i, func(srv *state.Server) { srv.Address = state.Address{Host: host, IP: ip} }, 0)
+			}
+			if got := w.secondsUntilGone(t.Context(), w.Server(0), tt.after); got != tt.want {
+				t.Errorf("%+v: gone after %d s", tt, got)
+			}
+		})
+	}
+}
+
+// secondsUntilGone watches v, whose connects fail, as `on_down close` does. It returns 0 if v is not
+// found gone.
+func (w *world) secondsUntilGone(ctx context.Context, v *Server, after int) int {
+	const probing = 4 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, 100*time.Second)
+	defer cancel()
+	began := time.Now()
+	v.reserve(1)
+	v.failedTries.Store(int32(w.Spec().Health.Fall))
+	for {
+		w.ApplyVerdicts()
+		o := w.AwaitOutage(ctx)
+		if o == nil {
+			return 0
 		}
-		if got := len(w.possibleControls([]*Server{w.Server(0)})); got != tt.controls {
-			t.Errorf("%s beside %s: got %d controls, want %d", tt.suspect, tt.other, got, tt.controls)
+		if o.Lasts(ctx, time.Duration(after)*time.Second-probing) && len(o.Gone(ctx, probing)) > 0 {
+			return int(time.Since(began).Seconds())
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"pen/internal/health"
 	"pen/state"
@@ -44,6 +45,9 @@ type MonitorOptions struct {
 	// OnTransition, if not nil, is called for each server that goes down or comes back while this
 	// node is serving.
 	OnTransition func(ServerTransition)
+	// GatewaySince returns since when the gateway has been answering without a gap. If that is the
+	// zero time, or the function nil, it does not answer or is not asked.
+	GatewaySince func() time.Time
 }
 
 // A Monitor watches the servers of all services of a node: it runs their health checks, and probes

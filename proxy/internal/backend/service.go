@@ -68,7 +68,12 @@ type Service struct {
 	prober   Prober                  // nil without a Monitor
 	retrier  *retrier                // nil: marks only expire
 	verdicts
-	transitionHook *transitionHook // may be nil
+	transitionHook *transitionHook  // may be nil
+	gatewaySince   func() time.Time // see MonitorOptions; may be nil
+
+	// judging is held while a verdict changes, because with single_primary each depends on the others.
+	// It guards Server.role, and is taken before failureSync.mu.
+	judging sync.Mutex
 
 	// Every connection writes these, which must not evict what all loops read.
 	_              cacheLine
@@ -148,7 +153,7 @@ func New(sv *state.Service, o Options) *Service {
 		o.Propose = proposeNothing
 	}
 	if o.Monitor != nil {
-		s.retrier, s.transitionHook = o.Monitor.retrier, &o.Monitor.transitionHook
+		s.retrier, s.transitionHook, s.gatewaySince = o.Monitor.retrier, &o.Monitor.transitionHook, o.Monitor.opts.GatewaySince
 	}
 	s.queue.begun, s.waiting, s.returned = wait.NewSignal(), wait.NewSignal(), wait.NewSignal()
 	s.affinity = affinity.New(s.log, o.Propose, sv)
