@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"pen/internal/base/textfmt"
+	"pen/internal/health"
 	"pen/state"
 )
 
@@ -14,7 +15,7 @@ var serverKeys = []string{"acl", "address", "backup", "blacklist", "hard", "heal
 
 // serverActions are the actions of `server N`. They take no value, are not settings, and exist only
 // on the control port.
-var serverActions = []string{"close", "disable", "enable"}
+var serverActions = []string{"admit", "close", "disable", "enable"}
 
 // actionMarker is the value paired with an action in Statement.Args; no input can produce it.
 var actionMarker = Value{}
@@ -126,6 +127,12 @@ func setPair(op *state.SetServer, key string, value Value, e *environment) error
 		}
 		op.Fields |= state.FieldAddress
 		server.Address = address
+	case "admit":
+		op.Fields |= state.FieldDown
+		server.Down = state.Down{Since: state.At(e.now), Reason: health.Admitted}
+		if s := e.view.Service(op.Service); s != nil && s.Server(op.Index) != nil { // the verdict may be from a clock that is ahead
+			server.Down.Since = max(server.Down.Since, s.Server(op.Index).Down.Since+1)
+		}
 	case "backup":
 		op.Fields |= state.FieldBackup
 		server.Backup = state.Backup(slices.Index(state.BackupModes, value.Text))
@@ -214,7 +221,7 @@ func (s *Statement) HasAction(act string) bool {
 // create a server.
 func (s *Statement) onlyTakesOut() bool {
 	for i := 1; i < len(s.Args); i += 2 {
-		if !slices.Contains([]string{"state", "disable", "enable"}, s.Args[i].Text) {
+		if !slices.Contains([]string{"state", "admit", "disable", "enable"}, s.Args[i].Text) {
 			return false
 		}
 	}
@@ -313,10 +320,11 @@ func (r *parser) strictPairs(words []field) []Value {
 		words = withBackupMode(words)
 		key := words[0]
 		if r.context == InControl && isServerAction(key.text) {
-			if seen[key.text] || key.text != "close" && seen["blacklist"] {
+			exclusive := key.text == "disable" || key.text == "enable"
+			if seen[key.text] || exclusive && seen["blacklist"] {
 				r.fail(key.column, key.text+" contradicts what is before it", "", "")
 			}
-			if seen[key.text] = true; key.text != "close" {
+			if seen[key.text] = true; exclusive {
 				seen["blacklist"], seen["disable"], seen["enable"] = true, true, true
 			}
 			all = append(all, Value{Text: key.text, Column: key.column}, actionMarker)

@@ -73,6 +73,7 @@ func TestAServerIsFoundByItsName(t *testing.T) {
 		"server 1 state gone":         `expected ready, drain, leave or maint`,
 		"server 1 up":                 `did you mean "enable"`,
 		"server 1 blacklist forever":  `use disable for an unlimited time`,
+		"server 1 admit admit":        `admit contradicts what is before it`,
 		"server 1 disable enable":     `enable contradicts what is before it`,
 		"server 1 blacklist 9 enable": `enable contradicts what is before it`,
 	} {

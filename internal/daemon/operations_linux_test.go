@@ -221,6 +221,7 @@ var commandRows = []commandRow{
 	{do: "server 0 state maint", ask: "servers", want: "state maint", forced: true},
 	{do: "server 0 blacklist 600", ask: "servers", want: "state out", forced: true},
 	{do: "server 0 blacklist 0", ask: "servers", want: "state up", forced: true},
+	{do: "server 0 admit", except: refusals{{single | anyMember, "is not kept out", "`servers` shows"}}}, // see the job "second primary"
 	{do: "server extra [::1]:2", ask: "server extra", want: "addr ::1 port 2", forced: true},
 	{do: "discover localhost:2 family ipv4", ask: "discover", want: "port 2 slots 1-100", forced: true},
 	{do: "machine 127.0.0.1 state maint", ask: "machine 127.0.0.1", want: "state maint", forced: true},
@@ -330,6 +331,14 @@ var jobRows = []jobRow{
 		w.sees("servers", "state failed")
 		server.Start()
 		w.sees("servers", "state up")
+	}},
+	{"second primary", toServer + " / server 1 address 127.0.0.1 port $SERVER / health tcp / health_interval 0.1 / single_primary", func(w *world, _ *rig.Backend) {
+		w.works("server 1 state maint")
+		w.works("server 1 state ready")
+		w.sees("server 1", "why a_second_primary")
+		w.sees("doctor", "penctl service default server 1 admit")
+		w.works("server 1 admit")
+		w.sees("server 1", "state up")
 	}},
 	{"retry of failed servers", toServer + " / blacklist 600", func(w *world, server *rig.Backend) {
 		server.Stop()

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -19,17 +20,45 @@ func WrongRole(reason string) bool {
 	return reason == errStandby.Error() || reason == errReplica.Error()
 }
 
-// ErrSecondPrimary is why a server that passes its check is kept out beside another one. Its text is
-// replicated too.
-var ErrSecondPrimary = failed("a second primary")
+// Why single_primary keeps out a server that passes its check. These texts are replicated too.
+var (
+	ErrMaybeSecondPrimary = failed("may be a second primary")
+	ErrSecondPrimary      = failed("a second primary")
+)
 
-// SameCause reports whether two reasons are of one kind: a wrong role, a second primary, or a failure.
-func SameCause(a, b string) bool {
-	second := ErrSecondPrimary.Error()
-	return WrongRole(a) == WrongRole(b) && (a == second) == (b == second)
+// Admitted is the reason of a server that is no longer kept out, until its next check.
+const Admitted = "admitted, not checked yet"
+
+// FailedSecondPrimary returns the error of a second primary whose check has failed with err.
+func FailedSecondPrimary(err error) error { return fmt.Errorf("%w; %w", ErrSecondPrimary, err) }
+
+// IsSecondPrimary reports whether reason is that of a second primary, whether or not it passes its
+// check at present.
+func IsSecondPrimary(reason string) bool {
+	verdict, _, _ := strings.Cut(reason, "; ")
+	return verdict == ErrSecondPrimary.Error()
 }
 
-// MayBeReplica reports whether a sound replica could fail the check for that reason.
+// IsKeptOut reports whether reason is that of a second primary, or of a server that may be one.
+func IsKeptOut(reason string) bool {
+	return IsSecondPrimary(reason) || reason == ErrMaybeSecondPrimary.Error()
+}
+
+// SameCause reports whether two reasons are of one kind: a wrong role, a failure, the failure of a
+// second primary, or the same verdict of single_primary.
+func SameCause(a, b string) bool {
+	if isVerdict(a) || isVerdict(b) {
+		return a == b
+	}
+	return WrongRole(a) == WrongRole(b) && IsSecondPrimary(a) == IsSecondPrimary(b)
+}
+
+func isVerdict(reason string) bool {
+	return reason == ErrSecondPrimary.Error() || reason == ErrMaybeSecondPrimary.Error() || reason == Admitted
+}
+
+// MayBeReplica reports whether a sound replica could fail the check for that reason. Unless it is a
+// WrongRole, the role is only inferred, and the server may as well be broken.
 func (c *Check) MayBeReplica(reason string) bool {
 	return WrongRole(reason) || c.file != "" || strings.HasPrefix(reason, "HTTP ")
 }

@@ -75,7 +75,7 @@ func (h *Handler) levelForServer(r request) control.Level {
 	}
 	for i := 1; i < len(r.Args); i += 2 {
 		switch r.Args[i].Text {
-		case "state", "disable", "enable":
+		case "state", "admit", "disable", "enable":
 		case "blacklist", "close":
 			// Beyond the end of the list these can make it longer.
 			if s := h.State.View().Service(r.Service); s != nil && s.Numbers.Of(r.Slot(s)) >= len(s.ByNumber().Servers) {

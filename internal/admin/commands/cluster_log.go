@@ -61,6 +61,10 @@ func (h *Handler) opText(o state.Op) string {
 		}
 		return "cluster " + word + " " + h.kind.members().formerName(o.Node)
 	case state.SetServer:
+		if isAdmission(o) {
+			o.Fields &^= state.FieldDown
+			return h.opText(o) + " admit"
+		}
 		if o.Fields&state.FieldState != 0 && o.Server.FailedAt == 0 && o.Server.OutUntil == 0 {
 			o.Fields &^= state.FieldFailedAt | state.FieldOutUntil // reset implicitly when the state is set
 			return fmt.Sprint(o)

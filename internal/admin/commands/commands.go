@@ -391,6 +391,9 @@ func (h *Handler) change(ctx context.Context, r request) (note string, err error
 	if err != nil {
 		return "", err
 	}
+	if err := h.checkAdmissions(view, ops); err != nil {
+		return "", err
+	}
 	more := config.Weights(view, ops)
 	return otherWeightsText(view, more), h.Change(ctx, r.by, append(ops, more...), r.Set, r.force)
 }

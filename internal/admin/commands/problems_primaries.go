@@ -39,6 +39,18 @@ func primaryProblems(s *facts.Service) []facts.Problem {
 	}}
 }
 
+// isSecondPrimary reports whether single_primary keeps a server out.
+func isSecondPrimary(v *facts.Server) bool {
+	return health.IsSecondPrimary(strings.ReplaceAll(v.Condition.Why, "_", " "))
+}
+
+// secondPrimaryAdvice explains the problem of a server that is kept out, and gives the command that
+// admits it.
+func secondPrimaryAdvice(s *facts.Service, v *facts.Server) (why, fix string) {
+	return "it came back as a primary beside another one, so its data may be stale; it stays out even if that one fails",
+		fmt.Sprintf("make it a replica; or, if it has the right data, stop the other primary and run: penctl service %s server %d admit", s.Name, v.Number)
+}
+
 // primaryNotes reports several primaries in the other services. Some databases have them on purpose.
 func primaryNotes(services []facts.Service, view *state.View) (notes []string) {
 	for i := range services {

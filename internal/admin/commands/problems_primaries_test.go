@@ -2,6 +2,7 @@ package commands
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"pen/internal/admin/facts"
@@ -29,6 +30,16 @@ func TestTwoPrimariesAreANoteOrAProblem(t *testing.T) {
 		problem := slices.ContainsFunc(serviceProblems(&s), func(p facts.Problem) bool { return p.Kind == facts.TwoPrimaries })
 		if (len(notes) > 0) != tt.note || problem != tt.problem {
 			t.Errorf("%+v: got notes %q and problem %v", tt, notes, problem)
+		}
+	}
+}
+
+func TestASecondPrimaryIsReportedWithTheCommandThatAdmitsIt(t *testing.T) {
+	for why, want := range map[string]bool{"a_second_primary": true, "a_second_primary;_connection_refused": true, "connection_refused": false} {
+		s := serviceOf(isRefused, facts.Condition{State: "failed", Why: why})
+		got := slices.ContainsFunc(serviceProblems(&s), func(p facts.Problem) bool { return strings.HasSuffix(p.Fix, " server 1 admit") })
+		if got != want {
+			t.Errorf("%s: got the command %v, want %v", why, got, want)
 		}
 	}
 }

@@ -92,7 +92,10 @@ func serviceProblems(s *facts.Service) (all []facts.Problem) {
 			p.Kind, p.Text = facts.ServerDown, fmt.Sprintf("server %s %s", v.Label(), v.Text)
 			if v.Condition.State == "silent" {
 				p.Why = "it accepts connections, but has stopped answering them"
-				p.Fix = fmt.Sprintf("check whether its program hangs, and add a health check that expects a reply; to take it out: penctl service %s server %d state leave", s.Name, v.Number)
+				p.Fix = fmt.Sprintf("check whether its program hangs, and use a health check that passes through the application, not only its web server; "+
+					"to take it out: penctl service %s server %d state leave", s.Name, v.Number)
+			} else if isSecondPrimary(v) {
+				p.Why, p.Fix = secondPrimaryAdvice(s, v)
 			}
 		case failsRequests(v):
 			p.Kind, p.Text = facts.ServerErrors, fmt.Sprintf("server %s answered %.0f %% of %d requests in the last minute with 5xx, or not at all",

@@ -48,6 +48,9 @@ func (h *Monitor) Update() {
 			if v.watched.Swap(watched) && h.opts.CheckOnStandby && !h.serves(s) {
 				v.forgetOwnVerdict(cfg)
 			}
+			if !watched {
+				s.forgetRole(v)
+			}
 			if !watched && !cfg.checksRole {
 				v.firstCheck.Store(nil)
 			}
@@ -136,7 +139,8 @@ func (v *Server) recordVerdict(r health.Result, now state.Time) bool {
 	case r.Down && r.Err != nil:
 		// The state would refuse the verdict for a long reason, or for a control character in it.
 		down := state.Down{Since: now, Reason: textfmt.Truncate(textfmt.Printable(r.Err.Error()), state.MaxReason)}
-		if old != nil && health.SameCause(old.Reason, down.Reason) { // a replica fails when it dies
+		// A replica has failed only since it died, but a second primary is out since its verdict.
+		if old != nil && (health.SameCause(old.Reason, down.Reason) || health.IsSecondPrimary(old.Reason) && health.IsSecondPrimary(down.Reason)) {
 			down.Since = old.Since
 		}
 		v.down.Store(&down)
@@ -157,12 +161,16 @@ func (h *Monitor) note(k checkedServer, r health.Result) {
 	}
 	s.noteCheckWithoutConnect(v, r)
 	now := s.reporter.clock.At(time.Now())
+	s.judging.Lock()
 	old := v.down.Load()
-	if old != nil {
-		r = s.judgeReturn(v, old.Reason, r, now)
-	}
-	if !v.recordVerdict(r, now) {
+	r = s.config.Load().judge(v, old, r)
+	counts := v.recordVerdict(r, now)
+	s.judging.Unlock()
+	if !counts {
 		return
+	}
+	if errors.Is(r.Err, health.ErrSecondPrimary) && (old == nil || !health.IsSecondPrimary(old.Reason)) {
+		s.log.Warn("server is a second primary, and stays out", "service", s.name, v.Attrs())
 	}
 	s.updateAllDownPolicy()
 	if r.Err == nil {
@@ -270,8 +278,10 @@ func (v *Server) forgetOwnVerdict(cfg *serviceConfig) {
 
 // updateDown adopts the replicated health verdict, unless this node checks v itself. In that case
 // it returns outdated if the state disagrees, but only once: where all nodes serve clients they may
-// see different results, and would overwrite each other forever.
+// see different results, and would overwrite each other forever. An admission is no node's result,
+// and is always replaced.
 func (v *Server) updateDown(d state.Down, marked markOrigin) (outdated bool) {
+	was := v.sync.stateDown
 	v.sync.stateDown, v.sync.stateHasHealth = d, !marked.ambiguous
 	if d.Since != 0 && d.Since == v.sync.cleared && !v.watched.Load() {
 		return false // the clearing is about to be replicated
@@ -281,7 +291,8 @@ func (v *Server) updateDown(d state.Down, marked markOrigin) (outdated bool) {
 	}
 	switch {
 	case v.watched.Load():
-		outdated = !v.sync.resent && v.sync.lacksDown(v.downNow())
+		v.adoptRoleVerdict(was, d)
+		outdated = (!v.sync.resent || d.Reason == health.Admitted) && v.sync.lacksDown(v.downNow())
 		v.sync.resent = v.sync.resent || outdated
 		return outdated
 	case d.Since == 0:

@@ -43,7 +43,7 @@ type failureSync struct {
 }
 
 // lacksDown reports whether the state disagrees with this node's health checks. Of a changed
-// reason it needs only whether a sound replica has failed, or the reverse.
+// reason it needs only another kind of cause, as when a sound replica has failed.
 func (n *failureSync) lacksDown(now state.Down) bool {
 	return n.stateHasHealth && ((now.Since == 0) != (n.stateDown.Since == 0) || !health.SameCause(now.Reason, n.stateDown.Reason))
 }

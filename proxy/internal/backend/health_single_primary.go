@@ -1,34 +1,158 @@
 package backend
 
 import (
-	"slices"
+	"iter"
+	"time"
 
 	"pen/internal/health"
 	"pen/state"
 )
 
-// A primary that has failed and was replaced may start again in its old role. With single_primary it
-// stays down beside its successor. That is an ordinary verdict, so it outlasts a takeover. Of a
-// promoted replica and a primary that never failed, either may be the right one, and both stay up.
+// A primary that was replaced may start again in its old role. With single_primary, a server that
+// returns from a failure or from maint is therefore a newcomer. If a server that is up passes a check
+// after the newcomer has, the two were primaries at the same time, and the newcomer is kept out. In
+// the other order, the same two results are an ordinary failover.
+//
+// The verdict is the reason for which the server is down, so it is stored and replicated like any
+// other. No failure ends it, since either server may just have stalled. Of a promoted replica and a
+// primary that never failed, either may be the right one, and both stay up.
 
-// judgeReturn corrects the result of a check of v, which is down for that reason. The scheduler
-// knows only the checks, and so takes a second primary for up.
-func (s *Service) judgeReturn(v *Server, reason string, r health.Result, now state.Time) health.Result {
-	if !r.Down && r.Err == nil && s.config.Load().isSecondPrimary(v, reason, now) {
-		if r.Err = health.ErrSecondPrimary; reason != r.Err.Error() {
-			s.log.Warn("server is a second primary, and stays out", "service", s.name, v.Attrs())
+// roleEvidence is what this node's checks have shown of a server's role. Service.judging guards it.
+type roleEvidence struct {
+	afterMaint bool      // no check has decided about it since maint
+	claimedAt  time.Time // the end of a newcomer's first pass
+	aloneAt    time.Time // the end of a second primary's first pass at which all others were replicas
+	servedAt   time.Time // the start of the last check that it passed as a server that is up
+	declaredAt time.Time // the start of the last check that it answered as a replica
+}
+
+// forgetRole drops the evidence about v, which this node does not watch.
+func (s *Service) forgetRole(v *Server) {
+	s.judging.Lock()
+	defer s.judging.Unlock()
+	v.role = roleEvidence{afterMaint: v.operatorState() == state.Maint}
+}
+
+// judge corrects the result of a check of v, whose verdict so far is old. The scheduler knows only
+// the checks, and so takes a server that is kept out for up. The caller holds judging.
+func (cfg *serviceConfig) judge(v *Server, old *state.Down, r health.Result) health.Result {
+	switch {
+	case !cfg.Health.SinglePrimary || cfg.check == nil || !v.watched.Load():
+		v.role = roleEvidence{afterMaint: v.operatorState() == state.Maint}
+	case r.Err != nil:
+		r.Err = cfg.judgeFailure(v, r)
+	case !r.Down:
+		if r.Err = cfg.judgePass(v, old); r.Err == nil {
+			v.role = roleEvidence{servedAt: r.Began}
+		} else {
+			r.Down, r.Changed = true, old == nil
 		}
 	}
-	r.Down = r.Down || r.Err != nil
-	r.Changed = !r.Down
+	if old != nil {
+		r.Down = r.Down || r.Err != nil
+		r.Changed = !r.Down
+	}
 	return r
 }
 
-func (cfg *serviceConfig) isSecondPrimary(v *Server, reason string, now state.Time) bool {
-	if !cfg.Health.SinglePrimary || cfg.check == nil || cfg.check.MayBeReplica(reason) {
-		return false
+// judgeFailure returns the reason to record for a failed check of v. A second primary remains one
+// unless it is a replica now. Where that is only inferred, a single failure is not enough.
+func (cfg *serviceConfig) judgeFailure(v *Server, r health.Result) error {
+	reason := r.Err.Error()
+	v.role.claimedAt, v.role.aloneAt = time.Time{}, time.Time{}
+	if health.WrongRole(reason) {
+		v.role.declaredAt = r.Began
 	}
-	return slices.ContainsFunc(cfg.slots, func(slot serverSlot) bool {
-		return slot.server != v && cfg.isChecked(&slot) && slot.server.down.Load() == nil && !slot.server.isTakenOut(now)
-	})
+	if r.Down && cfg.check.MayBeReplica(reason) {
+		v.role.afterMaint = false
+	} else if health.IsSecondPrimary(v.downNow().Reason) {
+		return health.FailedSecondPrimary(r.Err)
+	}
+	return r.Err
+}
+
+// judgePass returns why v is kept out although it passes its checks, or nil.
+func (cfg *serviceConfig) judgePass(v *Server, old *state.Down) error {
+	switch {
+	case old == nil && !v.role.afterMaint:
+		return nil
+	case old == nil:
+		return cfg.judgeNewcomer(v)
+	case health.IsSecondPrimary(old.Reason):
+		return cfg.judgeSecondPrimary(v)
+	case old.Reason == health.Admitted, cfg.check.MayBeReplica(old.Reason):
+		return nil
+	}
+	return cfg.judgeNewcomer(v)
+}
+
+// judgeNewcomer keeps v waiting until the servers that are up have passed another check, or are down.
+func (cfg *serviceConfig) judgeNewcomer(v *Server) (err error) {
+	if v.role.claimedAt.IsZero() {
+		v.role.claimedAt = time.Now()
+	}
+	for other := range cfg.othersThan(v) {
+		if other.role.servedAt.After(v.role.claimedAt) {
+			return health.ErrSecondPrimary
+		}
+		if other.watched.Load() && other.down.Load() == nil {
+			err = health.ErrMaybeSecondPrimary
+		}
+	}
+	return err
+}
+
+// judgeSecondPrimary lets v in once all other servers have declared themselves replicas: any that
+// has not may be the primary, or have succeeded it. They must do so in two rounds of checks, because
+// in a switchover between two of them, one is seen demoted before the other is seen promoted.
+func (cfg *serviceConfig) judgeSecondPrimary(v *Server) error {
+	if v.role.aloneAt.IsZero() {
+		v.role.aloneAt = time.Now()
+	}
+	confirmed, awaited := false, false
+	for other := range cfg.othersThan(v) {
+		switch {
+		case !health.WrongRole(other.downNow().Reason):
+			v.role.aloneAt = time.Time{}
+			return health.ErrSecondPrimary
+		case other.role.declaredAt.After(v.role.aloneAt):
+			confirmed = true
+		case other.watched.Load():
+			awaited = true
+		}
+	}
+	if awaited || !confirmed {
+		return health.ErrSecondPrimary
+	}
+	return nil
+}
+
+// othersThan iterates over the regular servers except v.
+func (cfg *serviceConfig) othersThan(v *Server) iter.Seq[*Server] {
+	return func(yield func(*Server) bool) {
+		for i := range cfg.slots {
+			if slot := &cfg.slots[i]; slot.server != v && cfg.isChecked(slot) && !yield(slot.server) {
+				return
+			}
+		}
+	}
+}
+
+// adoptRoleVerdict applies a change of the replicated verdict to a server that this node checks
+// itself. Its own checks cannot show that another node has seen two primaries, or that an operator
+// has admitted one.
+func (v *Server) adoptRoleVerdict(was, now state.Down) {
+	own, isSecond := v.downNow(), health.IsSecondPrimary(now.Reason)
+	switch {
+	case now.Reason == health.Admitted:
+		if health.IsKeptOut(own.Reason) && now.Since >= own.Since {
+			v.down.Store(&now)
+		}
+	case isSecond == health.IsSecondPrimary(was.Reason), isSecond == health.IsSecondPrimary(own.Reason):
+	case now.Since == 0: // another node has let it in
+		v.down.Store(&state.Down{Since: own.Since, Reason: health.Admitted})
+	case now.Since > was.Since:
+		v.down.Store(&now)
+		v.transitions.changedExternally.Store(true)
+	}
 }

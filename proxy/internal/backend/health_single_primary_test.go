@@ -1,47 +1,220 @@
 package backend
 
 import (
+	"context"
 	"errors"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"pen/internal/health"
 	"pen/state"
 )
 
-func TestASecondPrimaryStaysOutOnlyAfterAFailure(t *testing.T) {
-	for _, tt := range []struct {
-		check, before    string
-		single, staysOut bool
-	}{
-		{"redis primary", "connection refused", true, true},
-		{"redis primary", "connection refused", false, false},
-		{"redis primary", "a replica, not the primary", true, false},
-		{"http /primary", "no answer in 1 s", true, true},
-		{"http /primary", "HTTP 503 instead of 200", true, false},
-	} {
-		w := newWorld(t, 2)
-		w.apply(state.SetLevel{Level: state.NewestLevel})
-		w.set(state.OptHealth, state.Text(tt.check))
-		w.set(state.OptSinglePrimary, state.Bool(tt.single))
-		checked := func(i int, r health.Result) (replicated string) {
-			w.Server(i).watched.Store(true)
-			new(Monitor).note(checkedServer{w.Service, w.Server(i)}, r)
-			w.reporter.reportAll(t.Context())
-			return w.Spec().Servers[i].Down.Reason
-		}
-		checked(0, health.Result{Down: true, Changed: true, Err: errors.New(tt.before)})
-		if got := checked(0, health.Result{Changed: true}); (got == "a second primary") != tt.staysOut || (got != "") != tt.staysOut {
-			t.Errorf("%+v: down as %q", tt, got)
-		}
-		for _, err := range []error{nil, errRefused, nil} {
-			if got := checked(0, health.Result{Err: err}); (got != "") != tt.staysOut {
-				t.Errorf("%+v: after the result %v, down as %q", tt, err, got)
+// databases is a node that checks servers A, B and C with single_primary. It is their Prober.
+type databases struct {
+	*world
+	Prober
+	roles   [3]atomic.Value // primary, replica, stalled or dead
+	monitor *Monitor
+	stop    func()
+}
+
+func (*databases) HasClients() bool                                   { return true }
+func (*databases) Secure(*health.Server, *Server)                     {}
+func (*databases) Open(*Server, string, bool) (*health.Socket, error) { return nil, nil }
+
+// Dial answers a check for Redis or HTTP.
+func (d *databases) Dial(ctx context.Context, v *Server, _, _ string) (net.Conn, error) {
+	role, status := "master", "200"
+	switch d.roles[v.index].Load() {
+	case "dead":
+		return nil, errRefused
+	case "stalled":
+		<-ctx.Done()
+		return nil, ctx.Err()
+	case "replica":
+		role, status = "slave", "503"
+	}
+	c, server := net.Pipe()
+	go func() {
+		defer server.Close()
+		for request := make([]byte, 1000); ; {
+			n, err := server.Read(request)
+			switch text := string(request[:n]); {
+			case err != nil:
+				return
+			case strings.Contains(text, "PING"):
+				_, _ = io.WriteString(server, "+PONG\r\n")
+			case strings.Contains(text, "ROLE"):
+				_, _ = io.WriteString(server, role+"\r\n")
+			default:
+				_, _ = io.WriteString(server, "HTTP/1.1 "+status+" x\r\nContent-Length: 0\r\n\r\n")
+				return
 			}
 		}
-		checked(1, health.Result{Down: true, Changed: true, Err: errRefused})
-		if got := checked(0, health.Result{}); got != "" {
-			t.Errorf("%+v: the only primary is down as %q", tt, got)
+	}()
+	return c, nil
+}
+
+// start begins a process that knows nothing but the state, as after a restart or a takeover.
+func (d *databases) start() {
+	d.monitor = NewMonitor(MonitorOptions{Services: func() []*Service { return []*Service{d.Service} }, Serving: func() bool { return true }})
+	d.Service = New(d.machine.View().Service(""), Options{Monitor: d.monitor, Prober: d, Propose: d.proposed})
+	d.refresh()
+	d.monitor.Update()
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() { d.monitor.Run(ctx) })
+	wg.Go(func() { d.reporter.run(ctx) })
+	d.stop = func() { cancel(); wg.Wait() }
+}
+
+// play carries out one step of a script. It is a time to wait, `restart`, `off` for single_primary,
+// `up` with the servers that clients can get, or a server with `admit`, a state or a role.
+func (d *databases) play(step string) {
+	first, rest, _ := strings.Cut(step, " ")
+	i := int(first[0]) - 'A'
+	pause, err := time.ParseDuration(first)
+	wanted, isState := state.ParseServerState(rest)
+	switch {
+	case err == nil:
+		time.Sleep(pause)
+	case first == "restart":
+		d.stop()
+		d.start()
+	case first == "off":
+		d.set(state.OptSinglePrimary, state.Bool(false))
+	case first == "up":
+		if got := d.reached(); got != rest {
+			d.t.Errorf("clients get %q, want %q: %+v", got, rest, d.Spec().Servers)
 		}
-		w.visits("10.0.0.1", "A")
+	case rest == "admit":
+		d.apply(state.SetServer{Index: i, Fields: state.FieldDown, Server: state.Server{Down: state.Down{Since: present(), Reason: health.Admitted}}})
+	case isState:
+		d.apply(state.SetServer{Index: i, Fields: state.FieldState, Server: state.Server{State: wanted}})
+	default:
+		d.roles[i].Store(rest)
+	}
+	d.monitor.Update()
+	synctest.Wait()
+}
+
+// reached returns the servers that some of many new clients get.
+func (d *databases) reached() (names string) {
+	d.now = present()
+	got := map[string]bool{}
+	for n := range 9 {
+		if name, v := d.connect("10.9.0." + strconv.Itoa(n)); v != nil {
+			got[name] = true
+			d.Release(v)
+		}
+	}
+	for _, name := range []string{"A", "B", "C"} {
+		if got[name] {
+			names += name
+		}
+	}
+	return names
+}
+
+func TestSinglePrimary(t *testing.T) {
+	const (
+		redis, http = "redis primary", "http /primary"
+		failover    = "A dead, B primary, 3s, up B, "
+		stale       = failover + "A primary, 1s, up B, 3s, up B, "
+	)
+	for _, tt := range []struct {
+		name, check, script string // at first A is the primary, and the others are replicas
+	}{
+		{"the other stalls", redis, stale + "B stalled, 9s, up, B primary, 3s, up B"},
+		{"the other restarts", redis, stale + "B dead, 9s, up, B primary, 3s, up B"},
+		{"the other is taken out", redis, stale + "B maint, 9s, up, B ready, 1s, up B"},
+		{"the other has an HTTP error", http, stale + "B replica, 9s, up, B primary, 3s, up B"},
+		{"it restarts", redis, stale + "B dead, A dead, 5s, A primary, 5s, up"},
+		{"it restarts, and so does pen", redis, stale + "B dead, A dead, 5s, restart, 5s, A primary, 5s, up, restart, 5s, up, B primary, 3s, up B"},
+		{"it goes through maint", redis, stale + "A maint, B dead, 5s, A ready, 5s, up"},
+		{"it has been a replica", redis, stale + "A replica, 2s, B dead, A primary, 3s, up A"},
+		{"it has been a replica by HTTP", http, stale + "A replica, 3s, B dead, A primary, 3s, up A"},
+		{"the other becomes a replica", redis, stale + "B replica, 4s, up A"},
+		{"the other becomes a replica of a third", redis, stale + "B replica, 900ms, C primary, 9s, up C, C stalled, 9s, up"},
+		{"it is admitted", redis, stale + "B dead, 3s, A admit, 2s, up A, restart, 2s, up A, B primary, 5s, A stalled, 5s, up"},
+		{"it is admitted beside the other", redis, stale + "A admit, 5s, up AB"},
+		{"it is admitted in maint", redis, stale + "A maint, A admit, restart, 2s, A ready, 1s, up AB"},
+		{"the setting is removed", redis, stale + "off, 2s, up AB"},
+		{"a return from maint", redis, "A maint, " + failover + "A primary, A ready, up B, 1s, up B, 3s, B dead, 5s, up"},
+		{"a return from maint by HTTP", http, "A maint, " + failover + "A primary, restart, 2s, A ready, up B, 5s, up B"},
+		{"a late start after maint", redis, "A maint, " + failover + "A ready, 100ms, A primary, 5s, up B"},
+		{"a return beside a draining primary", redis, failover + "B drain, A primary, 5s, up"},
+		{"maint without a failover", redis, "A maint, 5s, A ready, 100ms, up A"},
+		{"a restart without a failover", redis, "A dead, 5s, up, A primary, 1s, up A"},
+		{"a quick failover", redis, "B dead, 3s, A stalled, B primary, 4s, up B"},
+		{"a quick failover by HTTP", http, "B maint, 3s, A replica, B primary, B ready, 3s, up B"},
+		{"a quick failover after maint", http, "B primary, 2s, B maint, 3s, A stalled, B ready, 4s, up B"},
+		{"a promotion", redis, "B primary, 1s, up AB"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := newDatabases(t, tt.check)
+				defer func() { d.stop() }()
+				for step := range strings.SplitSeq("3s, up A, "+tt.script, ", ") {
+					d.play(step)
+				}
+			})
+		})
+	}
+}
+
+func newDatabases(t *testing.T, check string) *databases {
+	d := &databases{world: newWorld(t, 3)}
+	d.apply(state.SetLevel{Level: 7}) // the first with single_primary
+	d.set(state.OptHealth, state.Text(check))
+	d.set(state.OptSinglePrimary, state.Bool(true))
+	d.set(state.OptRoundRobin, state.Bool(true))
+	for i, role := range []string{"primary", "replica", "replica"} {
+		d.roles[i].Store(role)
+	}
+	d.start()
+	return d
+}
+
+// Where several nodes check, one may have missed the failure that made a server a newcomer.
+func TestANodeThatChecksFollowsAnothersVerdict(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDatabases(t, "redis primary")
+		defer d.stop()
+		d.play("B primary")
+		d.play("3s")
+		for _, other := range []struct {
+			verdict state.Down
+			want    string
+		}{
+			{state.Down{Since: present(), Reason: health.ErrSecondPrimary.Error()}, "up B"},
+			{state.Down{}, "up AB"},
+		} {
+			a := d.Spec().Servers[0]
+			d.apply(state.UpdateHealth{Was: a.Address, Port: a.Port, From: a.Down.Since, To: other.verdict})
+			d.play("3s")
+			d.play(other.want)
+		}
+	})
+}
+
+func TestOneHTTPErrorDoesNotMakeASecondPrimaryAReplica(t *testing.T) {
+	w := newWorld(t, 2)
+	w.set(state.OptHealth, state.Text("http /primary"))
+	v := w.Server(0)
+	v.down.Store(&state.Down{Since: 1, Reason: health.ErrSecondPrimary.Error()})
+	for _, fallen := range []bool{false, true} {
+		err := w.config.Load().judgeFailure(v, health.Result{Err: errors.New("HTTP 503 instead of 200"), Down: fallen})
+		if health.IsSecondPrimary(err.Error()) == fallen {
+			t.Errorf("health_fall reached %v: got %q", fallen, err)
+		}
 	}
 }

@@ -67,6 +67,7 @@ type Server struct {
 	answer  atomic.Int32               // result of this node's last check: notAsked, answered or noAnswer
 
 	firstCheck atomic.Pointer[firstCheck] // nil: it waits for none
+	role       roleEvidence
 
 	lastFailure atomic.Pointer[serverFailure] // the last one; nil: none was seen here
 	failureLog  failureLog

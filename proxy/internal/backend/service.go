@@ -249,6 +249,7 @@ func (s *Service) Build(view *state.View, sv *state.Service, l *acl.Lists) *Chan
 func (c *Change) Publish() {
 	s, cfg := c.service, c.cfg
 	s.uncheckReturning(cfg, c.old, c.marked.now)
+	s.judging.Lock()
 	for slot := range cfg.allSlots() {
 		v := slot.server
 		if v.index >= 0 {
@@ -258,6 +259,7 @@ func (c *Change) Publish() {
 			s.reporter.queue(v)
 		}
 	}
+	s.judging.Unlock()
 	s.uncheckNew(cfg, c.old)
 	s.config.Store(cfg)
 	s.updateAllDownPolicy()
