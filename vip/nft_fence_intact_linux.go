@@ -70,13 +70,10 @@ func (f *fence) renewalRulesIntact() bool {
 }
 
 func (f *fence) listRenewalRules() ([]ruleID, error) {
-	chains := []nftables.Chain{{Name: renewalChain, Table: f.arp}, {Name: renewalChain, Table: f.inet}}
-	for _, set := range f.sets() {
-		if hasElements(set, f.addrs) {
-			chains = append(chains, *renewalChainOf(set))
-		}
-	}
-	return f.listChains(chains)
+	return f.listChains([]nftables.Chain{
+		{Name: renewalChain, Table: f.arp}, {Name: renewalSetChain, Table: f.arp},
+		{Name: renewalChain, Table: f.inet}, {Name: renewalSetChain, Table: f.inet},
+	})
 }
 
 // list finds the rules of the chains that build makes.

@@ -163,7 +163,7 @@ func TestChangedRenewalRulesAreNoticed(t *testing.T) {
 		if ok, err := f.inspect(); !ok {
 			t.Errorf("another table counts as damage: %v", err)
 		}
-		f.run("nft", "insert rule inet pen_packets renew_pass_v4 update @pass_v4 { ip daddr timeout 1h } counter name renewed drop")
+		f.run("nft", "insert rule inet pen_packets renew_sets update @pass_v4 { ip daddr timeout 1h } counter name renewed drop")
 		if ok, _ := f.inspect(); ok {
 			t.Error("a rule that renews for an hour was not noticed")
 		}

@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	renewalChain   = "renew" // the base chain of each table, and the prefix of each set's chain
-	renewalCounter = "renewed"
+	renewalChain    = "renew"      // the base chain of each table
+	renewalSetChain = "renew_sets" // to which it sends the packets
+	renewalCounter  = "renewed"
 
 	arpIn           = 0        // NF_ARP_IN
 	renewalPriority = -100_000 // far ahead of the named priorities, which begin at -450
@@ -53,30 +54,29 @@ func emptyRenewalChain(c *nftables.Conn, t *nftables.Table) *nftables.Chain {
 	return chain
 }
 
-// addRenewalRules queues the rules, in place of earlier ones.
+// addRenewalRules queues the rules, in place of earlier ones. A table has one jump for all its sets:
+// nft --optimize would merge several into a map with duplicate keys, and a saved ruleset would not load.
 func (f *fence) addRenewalRules(c *nftables.Conn, r renewalRules) {
+	onLoopback := matchMeta(expr.MetaKeyIIF, binary.NativeEndian.AppendUint32(nil, loopbackIndex))
+	jump := []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: renewalSetChain}}
 	for _, t := range []*nftables.Table{f.arp, f.inet} {
 		c.AddObj(&nftables.CounterObj{Table: t, Name: renewalCounter})
-		base := emptyRenewalChain(c, t)
+		base, chain := emptyRenewalChain(c, t), c.AddChain(&nftables.Chain{Name: renewalSetChain, Table: t})
+		c.FlushChain(chain)
 		for _, set := range f.sets() {
 			if set.Table == t && hasElements(set, f.addrs) {
-				r.addForSet(c, base, set)
+				r.addForSet(c, chain, set)
 			}
 		}
+		c.AddRule(&nftables.Rule{Table: t, Chain: base, Exprs: slices.Concat(onLoopback, matchRenewalPacket(t), jump)})
 	}
 }
 
-func renewalChainOf(set *nftables.Set) *nftables.Chain {
-	return &nftables.Chain{Name: renewalChain + "_" + set.Name, Table: set.Table}
-}
-
-// addForSet queues a chain with a rule like this for each timeout, and the jump to it:
+// addForSet queues a rule like this for each timeout:
 //
 //	meta mark 0x12345678 ip daddr @pass_v4 update @pass_v4 { ip daddr timeout 96ms } counter name renewed drop
-func (r renewalRules) addForSet(c *nftables.Conn, base *nftables.Chain, set *nftables.Set) {
-	chain := c.AddChain(renewalChainOf(set))
-	c.FlushChain(chain)
-	isRenewal, loadAddress := readRenewalPacket(set)
+func (r renewalRules) addForSet(c *nftables.Conn, chain *nftables.Chain, set *nftables.Set) {
+	loadAddress := loadRenewalAddress(set)
 	for timeout := r.step; timeout < r.lease; timeout += r.step {
 		marked := matchMeta(expr.MetaKeyMARK, binary.NativeEndian.AppendUint32(nil, r.mark(set, timeout)))
 		c.AddRule(&nftables.Rule{Table: set.Table, Chain: chain, Exprs: slices.Concat(marked, loadAddress, []expr.Any{
@@ -87,20 +87,25 @@ func (r renewalRules) addForSet(c *nftables.Conn, base *nftables.Chain, set *nft
 			&expr.Verdict{Kind: expr.VerdictDrop},
 		})})
 	}
-	onLoopback := matchMeta(expr.MetaKeyIIF, binary.NativeEndian.AppendUint32(nil, loopbackIndex))
-	jump := []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain.Name}}
-	c.AddRule(&nftables.Rule{Table: set.Table, Chain: base, Exprs: slices.Concat(onLoopback, isRenewal, jump)})
 }
 
-// readRenewalPacket returns the expressions that recognize a renewalPacket for set, and load its address.
-func readRenewalPacket(set *nftables.Set) (match, loadAddress []expr.Any) {
+// matchRenewalPacket returns the expressions that recognize a renewalPacket in that table.
+func matchRenewalPacket(t *nftables.Table) []expr.Any {
+	if t.Family == nftables.TableFamilyARP {
+		return matchBytes(expr.PayloadBaseNetworkHeader, arpOperation, []byte{0, renewalARPOperation})
+	}
+	return matchProtocol(renewalProtocol)
+}
+
+// loadRenewalAddress returns the expressions that load the address of a renewalPacket for set.
+func loadRenewalAddress(set *nftables.Set) []expr.Any {
 	network := expr.PayloadBaseNetworkHeader
 	switch {
 	case set.Table.Family == nftables.TableFamilyARP:
-		return matchBytes(network, arpOperation, []byte{0, renewalARPOperation}), []expr.Any{load(register, network, arpTarget, 4)}
+		return []expr.Any{load(register, network, arpTarget, 4)}
 	case set.KeyType == nftables.TypeIPAddr:
-		return matchProtocol(renewalProtocol), append(matchFamily(unix.NFPROTO_IPV4), load(register, network, ip4Destination, 4))
+		return append(matchFamily(unix.NFPROTO_IPV4), load(register, network, ip4Destination, 4))
 	default:
-		return matchProtocol(renewalProtocol), append(matchFamily(unix.NFPROTO_IPV6), load(register, network, ip6Destination, 16))
+		return append(matchFamily(unix.NFPROTO_IPV6), load(register, network, ip6Destination, 16))
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-func (h *host) loadRuleset(text string) {
+func (h *host) loadRuleset(text string, options ...string) {
 	h.t.Helper()
 	file := filepath.Join(h.t.TempDir(), "nftables.conf")
 	must(h.t, os.WriteFile(file, []byte("flush ruleset\n"+text), 0o600))
-	h.run("nft", "-f", file)
+	h.run("nft", append(options, "-f", file)...)
 }
 
 // everyTable returns a draining node and a holder, which together have every kind of table.
@@ -40,6 +40,14 @@ func TestASavedRulesetLoadsDuringADrain(t *testing.T) {
 		h.until("repaired", func(s State) bool { return s.Repaired > 0 })
 	}
 	mustAllWork(t, kept, b.serve().connectAll(drainAddrs))
+}
+
+func TestASavedRulesetLoadsWithTheOptimizer(t *testing.T) {
+	a, b, _ := everyTable(t)
+	eventually(t, "renewals by packets", func() bool { return strings.Contains(b.run("nft", "list ruleset"), "jump "+renewalChain) })
+	for _, h := range []*host{a, b} {
+		h.loadRuleset(h.run("nft", "list ruleset"), "--optimize")
+	}
 }
 
 func TestAStartReplacesASavedRuleset(t *testing.T) {
