@@ -6,13 +6,17 @@ import (
 	"fmt"
 	"io"
 
+	"pen/internal/base/notice"
 	"pen/internal/base/textfmt"
 )
 
-// printNotices prints the warnings and hints that have not been shown yet.
-func (r *request) printNotices(stderr io.Writer) {
+// printNotices prints the warnings and hints that have not been shown yet. Unless the command has
+// failed, hints go only to a terminal: many are the same at every run, and cron would mail them.
+func (r *request) printNotices(stderr io.Writer, failed bool) {
 	for _, n := range r.Notices.Take() {
-		fmt.Fprintln(stderr, textfmt.Printable(n.String()))
+		if n.Kind != notice.KindHint || failed || isTerminal(stderr) {
+			fmt.Fprintln(stderr, textfmt.Printable(n.String()))
+		}
 	}
 }
 

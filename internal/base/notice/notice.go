@@ -26,7 +26,7 @@ type Kind string
 // The kinds.
 const (
 	KindWarning Kind = "warning" // the result may not be what was meant
-	KindHint    Kind = "hint"    // what else happened, or what to do next
+	KindHint    Kind = "hint"    // advice or detail; after a success, penctl prints it only on a terminal
 )
 
 // The bounds of a List.

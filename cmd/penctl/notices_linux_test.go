@@ -1,0 +1,40 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestATerminalGetsHints(t *testing.T) {
+	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Skipf("needs a pseudo-terminal: %v", err)
+	}
+	defer screen.Close()
+	number, err := unix.IoctlGetUint32(int(screen.Fd()), unix.TIOCGPTN)
+	if err == nil {
+		err = unix.IoctlSetPointerInt(int(screen.Fd()), unix.TIOCSPTLCK, 0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer terminal.Close()
+	run(t.Context(), []string{"blacklist", "1"}, serve(t, filepath.Join(t.TempDir(), "ctl")), io.Discard, terminal)
+	fmt.Fprintln(terminal, "end")
+	lines := bufio.NewScanner(screen)
+	for _, want := range []string{"warning: that is <short>", "hint: try 30", "end"} {
+		if !lines.Scan() || lines.Text() != want {
+			t.Fatalf("got %q, want %q; error %v", lines.Text(), want, lines.Err())
+		}
+	}
+}
