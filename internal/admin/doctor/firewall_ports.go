@@ -18,8 +18,9 @@ import (
 type listener struct {
 	vip.Port
 	link    string
-	service string // empty: the cluster port
-	virtual bool   // its address moves between the nodes
+	service string     // empty: the cluster port
+	virtual bool       // its address moves between the nodes
+	partner netip.Addr // for the cluster's TCP port in a pair with fallback: the node that connects to it
 }
 
 func (l listener) protocol() string {
@@ -108,6 +109,9 @@ func firewallFindings(listeners []listener, blocks map[listener]block) (all []fa
 			Fix:     b.remedy(l),
 		}
 		switch {
+		case l.partner.IsValid():
+			f.Why = "the other node cannot reach this one, and the cluster loses its quorum; " +
+				"if the rule rejects connections, that can look like a stopped pen, and both nodes may hold the addresses in the next fault"
 		case l.service == "":
 			f.Why = "the other nodes cannot reach this one, and the cluster may lose its quorum"
 		case l.virtual:
@@ -128,6 +132,15 @@ func (d *Doctor) FirewallDrops(service string, client netip.Addr) bool {
 	return slices.ContainsFunc(d.Findings(), func(f facts.Problem) bool {
 		return f.Check == "firewall" && f.Severe && f.Service == service && f.IPv6 == client.Unmap().Is6()
 	})
+}
+
+// partnerOf returns the address of the other node of a pair with fallback, or none.
+func partnerOf(l *config.Local, me config.Peer) netip.Addr {
+	i := slices.IndexFunc(l.Peers, func(p config.Peer) bool { return p.Addr != me.Addr })
+	if i < 0 || len(l.Peers) != 2 || !l.Fallback() {
+		return netip.Addr{}
+	}
+	return l.Peers[i].Addr.Addr()
 }
 
 // listeners returns the ports that clients and other nodes connect to.
@@ -156,6 +169,9 @@ func (m *machine) listeners() (all []listener, err error) {
 	if m.local.Clustered() {
 		if me, err := self.Of(m.local); err == nil {
 			own("", me.Addr, false)
+			for i := range all {
+				all[i].partner = partnerOf(m.local, me)
+			}
 			own("", me.Addr, true)
 			if me.Witness {
 				return all, nil

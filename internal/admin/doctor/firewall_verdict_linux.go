@@ -55,7 +55,7 @@ func firewallBlocks(listeners []listener) (map[listener]block, error) {
 			if !filters(chain.Table.Family, p.Addr) {
 				continue
 			}
-			b, err := w.blocks(chain, packetFacts{link: links[p.link], Port: p.Port}, states)
+			b, err := w.blocks(chain, packetFacts{link: links[p.link], from: p.partner, Port: p.Port}, states)
 			if err != nil {
 				return nil, fmt.Errorf("read the packet filter: %w", err)
 			}
@@ -100,7 +100,8 @@ const synFlag = 0x02
 // packetFacts is what is known about a client's first packet.
 type packetFacts struct {
 	link  *net.Interface
-	state uint32 // of conntrack, as a bit
+	state uint32     // of conntrack, as a bit
+	from  netip.Addr // invalid: unknown
 	vip.Port
 }
 
@@ -135,15 +136,17 @@ func (p packetFacts) meta(k expr.MetaKey) []byte {
 
 // payload returns the value that a payload expression would load, or nil if unknown.
 func (p packetFacts) payload(e *expr.Payload) []byte {
-	to, protocol := uint32(16), uint32(9)
+	from, to, protocol := uint32(12), uint32(16), uint32(9)
 	if p.Addr.Is6() {
-		to, protocol = 24, 6
+		from, to, protocol = 8, 24, 6
 	}
 	switch {
 	case e.Base == expr.PayloadBaseTransportHeader && e.Offset == 2 && e.Len == 2:
 		return binary.BigEndian.AppendUint16(nil, p.Port.Port)
 	case e.Base == expr.PayloadBaseTransportHeader && e.Offset == 13 && e.Len == 1 && !p.UDP:
 		return []byte{synFlag}
+	case e.Base == expr.PayloadBaseNetworkHeader && e.Offset == from && int(e.Len) <= len(p.from.AsSlice()):
+		return p.from.AsSlice()[:e.Len]
 	case e.Base == expr.PayloadBaseNetworkHeader && e.Offset == to && int(e.Len) <= len(p.Addr.AsSlice()):
 		return p.Addr.AsSlice()[:e.Len]
 	case e.Base == expr.PayloadBaseNetworkHeader && e.Offset == protocol && e.Len == 1:

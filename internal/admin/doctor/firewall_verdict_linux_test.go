@@ -69,6 +69,38 @@ func TestFirewallVerdicts(t *testing.T) {
 	}
 }
 
+// A rule that rejects the other node of a pair can make this one seem stopped.
+func TestFirewallIsJudgedForThePartnersAddress(t *testing.T) {
+	tier.NeedProgram(t, "nft")
+	runtime.LockOSThread() // never unlocked, so the thread and its namespace end with the test
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		t.Skipf("needs a network namespace: %v", err)
+	}
+	const reject = "tcp dport 7950 reject with tcp reset"
+	for rules, reported := range map[string]bool{
+		reject:                                        true,
+		"SOURCE PARTNER " + reject:                    true,
+		"SOURCE OTHER " + reject:                      false,
+		"SOURCE OTHER accept; " + reject:              true,
+		"SOURCE PARTNER accept; " + reject:            false,
+		"SOURCE { OTHER, PARTNER } accept; " + reject: false,
+	} {
+		for source, net := range map[string]string{"ip saddr": "10.0.0.", "ip6 saddr": "fd00::"} {
+			text := strings.NewReplacer("SOURCE", source, "PARTNER", net+"2", "OTHER", net+"3").Replace(rules)
+			text = "flush ruleset; table inet fw { chain in { type filter hook input priority 0; " + text + "; }; }"
+			if out, err := exec.CommandContext(t.Context(), "nft", text).CombinedOutput(); err != nil {
+				t.Fatalf("nft: %s: %v\n%s", text, err, out)
+			}
+			ports := []listener{{Port: vip.Port{Addr: netip.MustParseAddr(net + "1"), Port: 7950}, link: "lo", partner: netip.MustParseAddr(net + "2")}}
+			blocks, err := firewallBlocks(ports)
+			found := firewallFindings(ports, blocks)
+			if got := len(found) == 1 && strings.Contains(found[0].Why, "both nodes may hold"); err != nil || got != reported {
+				t.Errorf("%s: found %v, want a finding: %t; error %v", text, found, reported, err)
+			}
+		}
+	}
+}
+
 // The kinds of rules that firewalld, ufw and scripts write. test/neighbours has their whole rule sets.
 func TestFirewallRemediesAndDoubts(t *testing.T) {
 	tier.NeedProgram(t, "nft")
