@@ -145,13 +145,14 @@ func (f *Fallback) PeerEvidence() PeerEvidence {
 	} else {
 		s.Outranks = other < c.id
 	}
+	signs := c.elector.StatusOf(other)
+	s.Filtered = signs.Filtered()
 	if at, ok := c.addrOf(other); ok && !f.peers.isSupplanted(parseID(other), at) { // a packet does not name its sender
 		heard(f.mux.LastPacket(at), "gossip")
-		if began := c.peers.lastRefusal(at); !began.IsZero() {
+		if began := c.peers.lastRefusal(at); !began.IsZero() && !s.Filtered {
 			s.Refuses, s.RefusesAge = true, now.Sub(began)
 		}
 	}
-	signs := c.elector.StatusOf(other)
 	heard(signs.SpokeAt, "agreement")
 	heard(signs.AnsweredAt, "agreement")
 	s.Silence, s.MayHaveLease, s.NeedsVote = now.Sub(last), signs.MayHaveLease, signs.NeedsVote
@@ -159,8 +160,8 @@ func (f *Fallback) PeerEvidence() PeerEvidence {
 	s.Follows = signs.LedTerm == c.raft.CurrentTerm()
 	s.KeepsToHoldLimit = h.KeepsToHoldLimit && h.hello.Boot == signs.Process // it may have been downgraded
 	// Data that the dead process sent may still arrive after its exit was seen. A restarted process
-	// waits a long time before it takes the address, and is recognised when it connects.
-	if signs.State >= election.ProcessEnded && last.Sub(signs.EndSeenAt) < FallbackHoldTime(f.timeout.get()) {
+	// waits a long time before it takes the address, and is recognised by whatever it sends.
+	if signs.State >= election.ProcessEnded && !s.Filtered && last.Sub(signs.EndSeenAt) < FallbackHoldTime(f.timeout.get()) {
 		s.ProcessEnded, s.ProcessEndedAge, s.AddressFree = true, now.Sub(signs.EndWatchedAt), signs.State == election.AddressFree
 	}
 	// Raft remembers a leader for longer than that leader can have a lease.

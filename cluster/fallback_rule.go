@@ -96,6 +96,8 @@ type PeerEvidence struct {
 	// Refuses is set when a connect has found the peer's port closed.
 	Refuses    bool
 	RefusesAge time.Duration // since the last such connect began
+	// Filtered is set instead of ProcessEnded and Refuses when a packet filter refuses the connects.
+	Filtered bool
 }
 
 // MissesReplies reports whether three probes for the address, the first and the last of those ages,
@@ -194,6 +196,7 @@ const (
 	whyDrained  = "this node is drained"
 	whyAbstains = "a disk has failed, the other node has promised to take nothing"
 	whyOrdered  = "an operator has declared that the other node is off"
+	whyFiltered = "the other node's port is closed, and another machine claims the address"
 )
 
 func (e PeerEvidence) whyDisabled() string {
@@ -336,6 +339,8 @@ func (e Evidence) decideTakeover(hb time.Duration) Decision {
 		return waitDecision("no carrier")
 	case e.holdTime(hb) <= 0 || e.gatewayOverdue(hb):
 		return waitDecision("no answer of " + e.Name + ": this node may be the one that is cut off")
+	case e.Claimed && e.Filtered:
+		return waitDecision(whyFiltered)
 	case e.Claimed:
 		return waitDecision("another machine claims the address")
 	case !e.NotRequired && e.SteadyFor < FallbackHoldTime(hb):
@@ -366,7 +371,7 @@ func (e Evidence) decideOnOrder(hb time.Duration) Decision {
 
 // decideOnProof decides a takeover beside a peer that abstains, or whose process has exited. Only a
 // release from the peer's guard is final. Otherwise the peer's kernel may still answer for the
-// address, and a packet filter that rejects connections looks like a closed port. So the address is
+// address, and a packet filter that rejects connections may pass for a closed port. So the address is
 // probed first, which takes a few milliseconds.
 func (e Evidence) decideOnProof(hb time.Duration, proof string) Decision {
 	switch {
@@ -383,7 +388,7 @@ func (e Evidence) decideOnProof(hb time.Duration, proof string) Decision {
 	case e.Claimed && e.Abstains:
 		return waitDecision("another machine claims the address")
 	case e.Claimed:
-		return waitDecision("the other node's port is closed, and another machine claims the address")
+		return waitDecision(whyFiltered)
 	case !e.Free:
 		return Decision{Act: ActProbe, Why: "asking whether anybody has the address", ProbeInterval: probeIntervalExited}
 	}

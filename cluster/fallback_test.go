@@ -47,6 +47,7 @@ func TestFallback(t *testing.T) {
 		{"challenger: no carrier", free, func(e *Evidence) { e.Carrier = false }, ActWait, "carrier"},
 		{"challenger: not eligible", free, func(e *Evidence) { e.Eligible = false }, ActWait, "eligible"},
 		{"challenger: claimed", free, func(e *Evidence) { e.Claimed = true }, ActWait, "claims"},
+		{"challenger: claimed behind a packet filter", free, func(e *Evidence) { e.Claimed, e.Filtered = true, true }, ActWait, "port is closed"},
 		{"challenger: frozen a moment ago", free, func(e *Evidence) { e.RunningFor = 199 * ms }, ActWait, "did not run"},
 		{"challenger: quorum_loss hold", free, func(e *Evidence) { e.Disabled = true }, ActWait, "quorum_loss hold"},
 		{"challenger: three voters", free, func(e *Evidence) { e.Pair = false }, ActWait, "two voters"},

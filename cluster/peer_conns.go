@@ -181,7 +181,7 @@ func (p *peerConns) runConn(ctx context.Context, s transport.Stream, to netip.Ad
 	p.mu.Lock()
 	p.conns[id] = k
 	p.mu.Unlock()
-	p.elector.UpdatePeer(id, func(s *election.Peer) { s.PortClosedAt = time.Time{} })
+	p.elector.OnPortOpen(id)
 	ctx, cancel := context.WithCancel(ctx)
 	var notes sync.WaitGroup
 	notes.Go(func() { p.sendReports(ctx, k) })

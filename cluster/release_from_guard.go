@@ -6,6 +6,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -93,7 +94,7 @@ func (g *guardConns) maintain(ctx context.Context, to netip.AddrPort) {
 }
 
 // offer publishes a connection in ReleaseConns until the peer closes it. The peer never
-// sends on it.
+// sends on it, and sets no timeout: the elector relies on that to recognise the peer's exit.
 func (g *guardConns) offer(ctx context.Context, s transport.Stream) {
 	defer s.Close()
 	c, _, err := s.UnwrapTLS()
@@ -105,7 +106,9 @@ func (g *guardConns) offer(ctx context.Context, s transport.Stream) {
 	id, own := s.Hello.Node, &ReleaseConn{Peer: s.Hello.Node, Conn: c}
 	g.peers.update(id, func(p *peer) { p.releaseConn = own })
 	g.changed.Send()
-	_, _ = c.Read(make([]byte, 1))
+	g.elector.OnLifelineOpened(s.Hello)
+	_, err = c.Read(make([]byte, 1))
+	g.elector.OnLifelineEnded(s.Hello, errors.Is(err, io.EOF))
 	g.peers.update(id, func(p *peer) {
 		if p.releaseConn == own {
 			p.releaseConn = nil

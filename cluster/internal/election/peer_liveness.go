@@ -23,10 +23,11 @@ type Peer struct {
 	State        ProcessState
 	Process      ident.ID  // boot id of its newest known process; zero: none
 	endedProcess ident.ID  // boot id of the process that ended
-	EndSeenAt    time.Time // when that end was last observed
-	// EndWatchedAt is EndSeenAt, for as long as no MaxWatchGap has passed between the peer's last
-	// answer and the observations of its end.
+	EndSeenAt    time.Time // when that end was first observed
+	// EndWatchedAt is when it was last observed, for as long as no MaxWatchGap has passed between the
+	// peer's last answer and the observations of its end.
 	EndWatchedAt time.Time
+	lifeline     lifeline
 	// PortClosedAt is when its port was first found closed after the last connection to it; zero:
 	// it was not.
 	PortClosedAt time.Time
@@ -45,7 +46,7 @@ type ProcessState uint8
 // The states.
 const (
 	processRunning ProcessState = iota // as far as is known
-	ProcessEnded                       // its port was found closed after this node had been connected to it
+	ProcessEnded                       // its port was found closed after this node had been connected to it; see Peer.Filtered
 	AddressFree                        // its guard reported the exit, and that the host no longer answers for the address
 )
 
@@ -59,7 +60,7 @@ type PeerStatus struct {
 	MayHaveLease bool   // the peer's lease may still be valid
 	NeedsVote    bool   // the peer has a newer log and needs this node's vote to lead
 	Abstains     bool   // the peer holds nothing, and has promised to take nothing
-	LeaderHeard  bool   // within the last two heartbeat timeouts
+	LeaderHeard  bool   // within the last two heartbeat timeouts; not in fallback, where its lease is over
 	LedTerm      uint64 // its term, if it is the leader that this node heard last; else zero
 }
 
@@ -70,7 +71,8 @@ func (e *Elector) StatusOf(id string) PeerStatus {
 	now := time.Now()
 	s := PeerStatus{
 		Peer: e.State.peers[id], MayHaveLease: e.State.otherMayHaveLease(now),
-		NeedsVote: now.Sub(e.voteWantedAt) < 2*e.Timeout(), LeaderHeard: now.Sub(e.State.lastContact) < 2*e.Timeout(),
+		NeedsVote:   now.Sub(e.voteWantedAt) < 2*e.Timeout(),
+		LeaderHeard: now.Sub(e.State.lastContact) < 2*e.Timeout() && !e.State.inFallback,
 	}
 	if e.State.leader == id {
 		s.LedTerm = e.State.leaderTerm
@@ -100,6 +102,14 @@ func (e *Elector) OnPortClosed(h transport.Hello) {
 	})
 }
 
+// OnPortOpen records that a connect to a peer has succeeded.
+func (e *Elector) OnPortOpen(id string) {
+	e.UpdatePeer(id, func(p *Peer) {
+		p.PortClosedAt = time.Time{}
+		p.lifeline.onConnect()
+	})
+}
+
 // DiedSince reports whether the process of a node has gone since it was last heard.
 func (e *Elector) DiedSince(id string, heard time.Time) bool {
 	e.mu.Lock()
@@ -114,15 +124,18 @@ const MaxWatchGap = 5 * time.Second
 // RecordExit notes that a process has ended.
 func (e *Elector) RecordExit(h transport.Hello, how ProcessState) {
 	e.UpdatePeer(h.Node.String(), func(p *Peer) {
-		was := p.State
-		if was != processRunning && p.endedProcess == h.Boot {
+		was, now := p.State, time.Now()
+		switch {
+		case was != processRunning && p.endedProcess == h.Boot:
 			how = max(how, was)
-		} else if p.Process != h.Boot && !p.Process.IsZero() {
+		case p.Process != h.Boot && !p.Process.IsZero():
 			return // another process is there by now
+		default:
+			p.EndSeenAt = now
 		}
-		p.State, p.endedProcess, p.EndSeenAt = how, h.Boot, time.Now()
-		if p.EndSeenAt.Sub(later(p.EndWatchedAt, later(p.AnsweredAt, p.ack.sent))) < MaxWatchGap {
-			p.EndWatchedAt = p.EndSeenAt
+		p.State, p.endedProcess = how, h.Boot
+		if now.Sub(later(p.EndWatchedAt, later(p.AnsweredAt, p.ack.sent))) < MaxWatchGap {
+			p.EndWatchedAt, p.lifeline.refused = now, true
 		}
 		if how != was {
 			e.leaseChanged.Send()
