@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"pen/cluster/internal/election"
 	"pen/cluster/internal/succession"
 	"pen/internal/base/wait"
 )
@@ -17,6 +18,21 @@ import (
 // The kernel asks for a neighbour once a second, and the cluster's connections then need a retry.
 func (t *Transfers) reunionTime(c *raftCore) time.Duration {
 	return time.Second + 2*t.timeout.get() + c.elector.DiskDelay()
+}
+
+// retransmitTime is how long a lost segment delays a connection on a local network.
+const retransmitTime = 250 * time.Millisecond
+
+// reportTime is how long a new leader waits for the report of the last holder.
+func (t *Transfers) reportTime(c *raftCore, r election.Reunion) time.Duration {
+	switch {
+	case r.CutOff:
+		return t.reunionTime(c)
+	case r.Answered:
+		// Unless it cannot connect, it reports when it has stored the term. Another sync may be under way.
+		return max(t.timeout.get(), retransmitTime) + 2*c.elector.SlowestSync()
+	}
+	return 0
 }
 
 // markLastHolder sets Suspended or Awaited on the node that may have a better claim than this leader.
@@ -37,8 +53,7 @@ func (t *Transfers) markLastHolder(c *raftCore, own ownStatus, others []successi
 			n.Suspended = s.Term >= own.lastHeld.Term && s.Since.After(own.fallbackEnded) && t.policy.handedBack.load() != tenure{Node: p.hello.Node, Term: s.Term}
 		case p.state == peerExited, p.DiskStuck, p.heard() && !p.Suspends:
 		case n.ID == partner, parseID(n.ID) == own.lastHeld.Node:
-			r := c.elector.ReunionWith(n.ID, MaxSuspension)
-			n.Awaited = (r.Answered || r.CutOff) && time.Since(lead.since) < t.reunionTime(c)
+			n.Awaited = time.Since(lead.since) < t.reportTime(c, c.elector.ReunionWith(n.ID, MaxSuspension))
 		}
 	}
 }

@@ -67,6 +67,9 @@ func (e *Elector) DiskDelay() time.Duration {
 	return e.diskDelay()
 }
 
+// SlowestSync returns how long a sync takes on the slowest disk; zero while all disks are fast.
+func (e *Elector) SlowestSync() time.Duration { return e.DiskDelay() / campaignSyncs }
+
 // diskDelay is called with mu held.
 func (e *Elector) diskDelay() time.Duration {
 	slowest := e.ownSyncTime()
