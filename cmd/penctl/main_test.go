@@ -58,6 +58,8 @@ var answers = map[string]string{
 	"cluster drain pen3 check":         "pen3 cannot be switched off yet: it holds the addresses\n",
 	"cluster close pen2":               "closed 37\n",
 
+	"cluster force service mail server 0 state maint": "",
+
 	"server 1 state drain":  "",
 	"server 1":              "1 addr 10.0.0.1 port 80 conn 7 max 0 hard 0 weight 0 prio 0 sx 0 rx 0 state drain\n",
 	"server 4 state ready":  "",

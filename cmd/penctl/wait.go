@@ -29,17 +29,18 @@ const drainWarning = "warning: remembered clients and cookies can still return t
 func (r *request) cutWaitArgs() error {
 	words := strings.Fields(strings.Join(r.words, " "))
 	n := len(words)
-	about := words
-	if n > 2 && (words[0] == "service" || words[0] == "cluster" && words[1] == "force") {
-		about = words[2:]
+	unforced := words
+	if n > 2 && words[0] == "cluster" && words[1] == "force" {
+		unforced = words[2:]
+	}
+	about := unforced
+	if len(about) > 2 && about[0] == "service" {
+		about = about[2:]
 	}
 	subject := 2 // the words that name a server or a node
 	switch {
 	case len(about) > 2 && (about[0] == "server" || about[0] == "machine"):
-		query := words[:n-len(about)+subject]
-		if words[0] == "cluster" {
-			query = query[2:]
-		}
+		query := unforced[:len(unforced)-len(about)+subject]
 		judge := connectionsLeft
 		switch change := about[subject:]; { // no server may have one of these words as its name
 		case slices.Contains(change, "ready"), slices.Contains(change, "enable"):
