@@ -306,7 +306,9 @@ func (s *Service) expireQueue(now time.Time) time.Duration {
 		w := e.Value.(*Waiter)
 		left, why := timeout-now.Sub(w.since), RefusedQueueTimeout
 		if !w.until.IsZero() {
-			left, why = w.until.Sub(now), RefusedServers
+			if left = w.until.Sub(now); left <= 0 {
+				why = RefusedServers // as if it had not waited
+			}
 		}
 		switch {
 		case s.refusing.Load():
