@@ -98,7 +98,7 @@ var httpScenarios = []httpScenario{
 		}
 		s.want(s.do("GET", "/", nil), "error")
 	}},
-	{name: "a failed server's response in progress is reset, and its idle clients move on", run: func(s *httpRig) {
+	{name: "a failed server's response in progress is reset, and its idle connections end", run: func(s *httpRig) {
 		cutAll := func() int {
 			return s.engine.endServerConns(s.frontend(""), func(c *loopConn) bool { return c.reachesServer() }, ServerDown, 0)
 		}
@@ -107,9 +107,12 @@ var httpScenarios = []httpScenario{
 		if _, err := io.ReadAll(body); err == nil || s.requests.Err() != nil {
 			s.t.Errorf("the response ends with %v, want a reset", err)
 		}
-		s.own()
+		own := s.own()
 		s.awaitIdle()
-		cutAll()
+		if cutAll(); !s.pools() {
+			s.awaitUnused(own)
+			s.client = s.newClient()
+		}
 		s.own()
 	}},
 	{name: "a server that refuses connections is skipped", run: func(s *httpRig) {
