@@ -63,6 +63,7 @@ func (f *firewall) set(rejects bool, breaks ...transport.Purpose) {
 // pairWithFirewall returns a pair that is connected in every way.
 func pairWithFirewall(t *testing.T) (*testCluster, *firewall) {
 	c, f := newTestCluster(t, 2), new(firewall)
+	c.hb = time.Second // so that a restart is over while raft remembers the leader
 	c.between = func(_ int, s transport.Streams) transport.Streams { return behindFirewall{s, f} }
 	c.form()
 	await(t, "the lifelines", 10*time.Second, func() bool { return len(c.nodes[0].ReleaseConns())+len(c.nodes[1].ReleaseConns()) == 2 })
@@ -96,9 +97,10 @@ func TestAFirewallsRefusalsAreNoExit(t *testing.T) {
 				}
 				c.lan.(*lan.Net).Partition(nil)
 				f.set(false)
-				await(t, "a reunion", 10*time.Second, c.members(2))
+				await(t, "a new lifeline", 10*time.Second, func() bool { return len(c.nodes[0].ReleaseConns()) == 1 })
+				await(t, "a reunion", 10*time.Second, func() bool { return c.nodes[0].core.Load().peers.connected(c.nodes[1].ID()) })
 				c.kill(1)
-				await(t, "a real exit to count", 100*ms, func() bool { return c.nodes[0].Fallback.PeerEvidence().ProcessEnded })
+				await(t, "a real exit to count", time.Second, func() bool { return c.nodes[0].Fallback.PeerEvidence().ProcessEnded })
 			})
 		})
 	}
@@ -129,7 +131,7 @@ func TestThePacketsOfANewProcessEndAnExit(t *testing.T) {
 		}
 		f.set(true)
 		n := c.start(1)
-		time.Sleep(time.Second)
+		time.Sleep(FallbackHoldTime(c.hb))
 		n.Fallback.SendAlive()
 		time.Sleep(time.Second)
 		if e := c.nodes[0].Fallback.PeerEvidence(); e.ProcessEnded {
@@ -141,6 +143,7 @@ func TestThePacketsOfANewProcessEndAnExit(t *testing.T) {
 func TestARestartedLeaderDoesNotEndFallback(t *testing.T) {
 	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c, _ := pairWithFirewall(t)
+		time.Sleep(2 * c.hb) // a node that has just started may not enter fallback
 		leader := c.holder()
 		survivor := c.nodes[1-leader]
 		c.kill(leader)

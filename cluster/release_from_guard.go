@@ -108,7 +108,8 @@ func (g *guardConns) offer(ctx context.Context, s transport.Stream) {
 	g.changed.Send()
 	g.elector.OnLifelineOpened(s.Hello)
 	_, err = c.Read(make([]byte, 1))
-	g.elector.OnLifelineEnded(s.Hello, errors.Is(err, io.EOF))
+	// A peer that stops before it has left TLS sends an alert first.
+	g.elector.OnLifelineEnded(s.Hello, err == nil || errors.Is(err, io.EOF))
 	g.peers.update(id, func(p *peer) {
 		if p.releaseConn == own {
 			p.releaseConn = nil
