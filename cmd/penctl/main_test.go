@@ -67,6 +67,7 @@ var answers = map[string]string{
 	"server 5 enable":       "",
 	"server 5":              "5 addr 10.0.0.5 port 80 conn 7 state up\nfigures of b, which holds the address\n",
 	"server 6 state ready":  "",
+	"server 6 admit":        "",
 	"server 6":              "6 addr 10.0.0.6 port 80 conn 0 state failed since 1 why a_standby,_not_the_primary\n",
 	"server 7 state ready":  "",
 	"server 7":              "7 addr 10.0.0.7 port 80 conn 0 state failed since 1 why a_standby,_not_the_primary check pending\n",

@@ -43,7 +43,7 @@ func (r *request) cutWaitArgs() error {
 		query := unforced[:len(unforced)-len(about)+subject]
 		judge := connectionsLeft
 		switch change := about[subject:]; { // no server may have one of these words as its name
-		case slices.Contains(change, "ready"), slices.Contains(change, "enable"):
+		case slices.Contains(change, "ready"), slices.Contains(change, "enable"), slices.Contains(change, "admit"):
 			judge = allHealthy
 		case slices.Contains(change, "drain"):
 			r.waitWarning = drainWarning
