@@ -57,6 +57,9 @@ type MemberStatus struct {
 	// connections. It has nothing to do with Drained, which keeps a node from holding.
 	Draining        bool `json:"draining"`
 	ConnectionsLeft int  `json:"connections_left"`
+	// HasClients says that by its last report it holds, drains or is suspended, and that it has not
+	// exited. It stays set while the node is silent.
+	HasClients bool `json:"-"`
 	// MoveObstacle is why a planned move from it would reset its connections; empty: none is known.
 	MoveObstacle string `json:"move_obstacle,omitempty"`
 	// Announcing says that it attracts traffic for the anycast addresses, drained or not.
@@ -157,6 +160,7 @@ func (t memberTable) member(s raft.Server, g transport.Member) MemberStatus {
 func (m *MemberStatus) setHolding(p peer) {
 	h := p.Holder.unpack(p.at)
 	m.Fallback, m.FallbackEnabled, m.FallbackEnded = m.Alive && p.Fallback != nil, p.FallbackEnabled, p.fallbackEnded
+	m.HasClients = !m.Exited && (h.Holding || h.Keeps || !h.Suspension.IsZero() || p.Connections.Draining)
 	believed := m.Self || m.Alive && (m.Leader || m.Fallback)
 	if h.Holding && !believed {
 		h = HolderStatus{}

@@ -77,6 +77,8 @@ type HolderStatus struct {
 	FailedServices int
 	// Suspension asks the next leader to hand the addresses back.
 	Suspension Suspension
+	// Keeps says that it still has the connections of its last term.
+	Keeps bool
 }
 
 // holderStatusJSON is HolderStatus on the wire: clocks differ, so times are ages.
@@ -89,6 +91,7 @@ type holderStatusJSON struct {
 	FailedServices int    `json:"failed_services,omitempty"`
 	SuspendedTerm  uint64 `json:"suspended_term,omitempty"`
 	SuspendedMS    int64  `json:"suspended_ms,omitempty"` // an age
+	Keeps          bool   `json:"keeps,omitempty"`
 }
 
 func (h HolderStatus) pack(now time.Time) *holderStatusJSON {
@@ -96,7 +99,7 @@ func (h HolderStatus) pack(now time.Time) *holderStatusJSON {
 		return nil
 	}
 	o := &holderStatusJSON{Holding: h.Holding, Unreplicated: int64(h.Unreplicated), UnreplicatedMS: h.UnreplicatedAge.Milliseconds(), Missing: transport.ReasonText(h.Missing)}
-	o.FailedServices = h.FailedServices
+	o.FailedServices, o.Keeps = h.FailedServices, h.Keeps
 	if s := h.Suspension; !s.IsZero() {
 		o.SuspendedTerm, o.SuspendedMS = s.Term, max(now.Sub(s.Since).Milliseconds(), 1)
 	}
@@ -112,7 +115,7 @@ func (h *holderStatusJSON) unpack(at time.Time) HolderStatus {
 		return HolderStatus{}
 	}
 	o := HolderStatus{Holding: h.Holding, Unreplicated: int(min(max(h.Unreplicated, 0), 1<<31-1)), UnreplicatedAge: election.AgeOf(h.UnreplicatedMS), Missing: transport.ReasonText(h.Missing)}
-	o.FailedServices = h.FailedServices
+	o.FailedServices, o.Keeps = h.FailedServices, h.Keeps
 	if h.SuspendedMS > 0 {
 		o.Suspension = Suspension{Term: h.SuspendedTerm, Since: at.Add(-election.AgeOf(h.SuspendedMS))}
 	}

@@ -109,6 +109,7 @@ type Handler struct {
 	restorer        *restorer
 	rehearsalClient *rehearsalClient
 	fileDiff        fileDiffCache
+	closes          closeLog
 	transitions     serverEvents
 	history         history.Recorder
 	requestWindow   history.Window

@@ -23,8 +23,13 @@ func (h *Handler) connections(ctx context.Context, r request) error {
 	if err != nil {
 		return replyError(r.w, err)
 	}
+	allServe := h.standbysServe(services...)
+	defer h.warnOfUnseen(ctx, r, allServe)
 	if h.forwardToHolder(ctx, r) {
 		return nil
+	}
+	if asked.Close {
+		h.closes.add(r)
 	}
 	match := func(*proxy.ConnStats) bool { return true }
 	switch asked.Of {
@@ -38,7 +43,7 @@ func (h *Handler) connections(ctx context.Context, r request) error {
 	if asked.Of == "server" {
 		leftover = h.Proxy.ToServer(services[0].Name, index)
 	}
-	others := h.askOthers(ctx, r, h.standbysServe(services...))
+	others := h.askOthers(ctx, r, allServe)
 	if asked.Close {
 		n := h.Proxy.CloseLeftovers(leftover)
 		for _, s := range services {

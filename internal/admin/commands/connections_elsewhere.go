@@ -9,10 +9,12 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"pen/cluster"
 	"pen/internal/admin/control"
 	"pen/internal/admin/replies"
+	"pen/internal/base/notice"
 	"pen/state"
 )
 
@@ -41,8 +43,8 @@ func (h *Handler) standbysServe(services ...*state.Service) bool {
 	})
 }
 
-// askOthers passes a command on to the nodes that are draining and, if allServe, to every live node
-// that is no witness.
+// askOthers passes a command on to the nodes that are draining or suspended and, if allServe, to every
+// live node that is no witness.
 func (h *Handler) askOthers(ctx context.Context, r request, allServe bool) (all otherReplies) {
 	query, hasHolder := queryDraining, h.selfStatus().VIP
 	if r.ownOnly || r.forwarded && !hasHolder {
@@ -57,7 +59,7 @@ func (h *Handler) askOthers(ctx context.Context, r request, allServe bool) (all 
 	answers, errs := make([][]byte, len(s.Members)), make([]error, len(s.Members))
 	var asking sync.WaitGroup
 	for i, m := range s.Members {
-		if !m.Self && (m.Draining || allServe && m.Alive && m.Role != cluster.RoleWitness) {
+		if !m.Self && m.Alive && (m.HasClients && !m.Holding || allServe && m.Role != cluster.RoleWitness) {
 			asking.Go(func() { answers[i], errs[i] = h.node.Query(ctx, m.ID.String(), query+h.Author(r.by)+"\n"+r.Text) })
 		}
 	}
@@ -103,6 +105,35 @@ func (d *otherReplies) of(service string) (lines []string) {
 		}
 	}
 	return lines
+}
+
+// unseenTime is how long a silent node may return with its connections: a suspension, and the start of a
+// late drain.
+const unseenTime = cluster.MaxSuspension + 30*time.Second
+
+// warnOfUnseen names the nodes that could not be asked about their connections. allServe is as for
+// askOthers. Call it last, so that it misses no node that falls silent during the command.
+func (h *Handler) warnOfUnseen(ctx context.Context, r request, allServe bool) {
+	if r.forwarded { // the node that has received the command does it
+		return
+	}
+	s := h.kind.members()
+	for _, i := range unseen(s.Members, allServe) {
+		notice.Warn(ctx, "%s does not answer, and may still have connections; they are not counted", s.nameOf(&s.Members[i]))
+	}
+}
+
+// unseen returns the indexes of the members that may have clients, and that this node or the holder does
+// not hear. A node that serves without being the holder can do so for any length of time.
+func unseen(members []cluster.MemberStatus, allServe bool) (all []int) {
+	for i, m := range members {
+		silent := !m.Alive || slices.ContainsFunc(members, func(o cluster.MemberStatus) bool { return o.Holding && slices.Contains(o.Unheard, m.ID) })
+		serves := allServe && !m.Exited && m.Role != cluster.RoleWitness && m.Role != cluster.RoleAbsent
+		if !m.Self && silent && (serves || m.HasClients && time.Since(m.Heard) < unseenTime) {
+			all = append(all, i)
+		}
+	}
+	return all
 }
 
 // writeSilent names the nodes whose connections are missing from a reply.

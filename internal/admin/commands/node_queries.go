@@ -81,6 +81,8 @@ func (h *Handler) AnswerNode(ctx context.Context, what string) ([]byte, error) {
 		return json.Marshal(h.ownSurvival())
 	case what == askEndDrain:
 		return h.endDrain(ctx)
+	case what == askCloses:
+		return json.Marshal(h.closes.report())
 	case what == askEvents:
 		return h.answerEvents()
 	case what == askFacts:

@@ -38,13 +38,15 @@ func (h *Handler) server(ctx context.Context, r request) error {
 	if s := r.service.Server(i); i < 0 || s == nil || *s == (state.Server{}) {
 		return replyError(r.w, fmt.Errorf("there is no server %s in service %s; `servers` lists them", r.arg(0), r.service.Name))
 	}
+	allServe := !h.selfStatus().VIP || h.standbysServe(r.service)
+	defer h.warnOfUnseen(ctx, r, allServe)
 	if h.forwardToHolder(ctx, r) {
 		return nil
 	}
-	var others otherReplies
-	if allServe := !h.selfStatus().VIP || h.standbysServe(r.service); allServe || r.HasAction("close") {
-		others = h.askOthers(ctx, r, allServe)
+	if r.HasAction("close") {
+		h.closes.add(r)
 	}
+	others := h.askOthers(ctx, r, allServe)
 	if r.HasAction("close") {
 		n := h.Proxy.CloseServer(r.Service, i)
 		h.Log.Info("connections of a server closed", "service", r.service.Name, "server", r.service.Numbers.Of(i), "connections", n, "by", r.by)

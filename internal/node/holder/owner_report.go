@@ -206,6 +206,7 @@ func (o *Owner) holderStatus() cluster.HolderStatus {
 		h.Missing = o.monitor.Neighbours.HolderMissing()
 	}
 	h.Suspension = o.holder.reclaim() // after Holding, or a report in between would have neither
+	h.Keeps = !h.Holding && (o.Role().State == Leaving || o.Suspended())
 	if o.anycast != nil {
 		h.FailedServices = len(o.cfg.Traffic.FailedServices())
 	}
