@@ -24,13 +24,15 @@ func (p *Proxy) CanRejoin() bool {
 }
 
 // Rejoin enters Draining from Suspended, without what must not go on. The holder has opened UDP flows of
-// its own, and this node may have missed a verdict for `on_down reset`.
+// its own, and this node may have missed a verdict for `on_down reset`. The other clients' bytes are
+// withheld until ProbeClients, or the client itself, shows that it is still connected.
 func (p *Proxy) Rejoin() {
 	for name, f := range *p.frontends.Load() {
 		if s := f.settings.Load(); s.Protocol == state.UDP || s.OnDown == state.OnDownReset {
 			p.ResetService(name)
 		}
 	}
+	p.engine.onAllLoops((*loop).awaitProofs)
 	p.SetMode(Draining)
 }
 
@@ -53,6 +55,7 @@ func (p *Proxy) ProbeClients(ctx context.Context) {
 			sock.SetKeepalive(fd, defaultKeepalive)
 		}
 	})
+	p.engine.onAllLoops((*loop).forgetProven)
 }
 
 // forEachClientSocket calls do in the loop of each client that has a socket of its own and is part of

@@ -35,6 +35,7 @@ type engine struct {
 	survival       survivalTable
 	challenges     challenges
 	handshakeQueue handshakeQueue
+	lease          lease
 
 	draining   context.Context // canceled when Drain begins
 	beginDrain context.CancelFunc
@@ -83,6 +84,7 @@ func newEngine(p *Proxy) *engine {
 	e.challenges.askOthers = p.opts.FindChallenge
 	e.draining, e.beginDrain = context.WithCancel(context.Background())
 	e.sharedPorts.StartAtRandom()
+	e.lease.init()
 	e.survival.init(p.opts.Survival, &e.sharedPorts)
 	e.hooks.Store(&Hooks{})
 	e.sources.current.Store(&sourceTable{virtual: p.opts.Virtual})

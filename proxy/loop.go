@@ -53,6 +53,7 @@ type loop struct {
 	pool             pool
 	buffers          bufferUse
 	fairness         fairness
+	withholding      withholding
 	ready            []connRef // connections that used up their budget
 	readyNext        []connRef // double buffer for ready
 	acceptQueue      []*listener

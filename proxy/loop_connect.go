@@ -142,7 +142,15 @@ func (l *loop) connectDeadline(c *conn) tick {
 	return c.lastActive + ticks(c.selection.ConnectTimeout(c.frontend.settings.Load()))
 }
 
-func (l *loop) onConnectTimeout(c *conn) { l.connectFailed(c, syscall.ETIMEDOUT) }
+// onConnectTimeout gives the server up, unless this node may be the one that is cut off.
+func (l *loop) onConnectTimeout(c *conn) {
+	if l.isStalled(c) {
+		l.closeServerHalf(c)
+		l.redial(c)
+		return
+	}
+	l.connectFailed(c, syscall.ETIMEDOUT)
+}
 
 // cancelConnect gives back the reservation at a server that c has not reached.
 func (l *loop) cancelConnect(c *conn) {

@@ -46,6 +46,10 @@ func (l *loop) onAckTimer(c *conn) bool {
 	if h.ackDue = 0; !l.isUnacknowledged(c, h) {
 		return false
 	}
+	if l.isStalled(c) { // afterwards, the next retransmission may be far off
+		h.ackDue = l.tick + ticks(minAckPatience)
+		return false
+	}
 	if !h.ackOverdue {
 		c.frontend.backend.Unacknowledged(c.server, errUnacknowledged, l.stateTime)
 		if h.repeat == nil {

@@ -117,6 +117,9 @@ func (l *loop) park(c *conn, h *httpState) bool {
 	if s == nil || !pooled || !h.Reusable() || u.is(peerEnded|readEnded|readable) || c.half[clientSide].is(endForwarded) || !s.isReusable() {
 		return false
 	}
+	if l.isWithheld(c) { // its socket may be marked
+		return false
+	}
 	// HTTP/2 frames a body that was not read, and a login has to go on where it began.
 	if s.login = s.login || h.HasLogin(); h.MayHaveLeftBody() && s.http2 == nil && !s.login {
 		return false

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"crypto/tls"
+	"syscall"
 
 	"pen/proxy/internal/sock"
 )
@@ -35,6 +36,9 @@ func (l *loop) recv(c *conn, h *half, b []byte) (n int, err sock.Errno) {
 // send writes to one side of c, through TLS or HTTP/2 if that side uses it. After a short write,
 // the next call must start with the unsent bytes.
 func (l *loop) send(c *conn, h *half, b []byte) (int, sock.Errno) {
+	if h == &c.half[serverSide] && l.withholds(c) {
+		return -1, syscall.EAGAIN
+	}
 	l.beforeWrite(h)
 	switch {
 	case h.is(isStream):

@@ -197,10 +197,13 @@ func (l *loop) flush(c *conn, src, dst *half) bool {
 		}
 		var n int
 		var err sock.Errno
-		if pd.pipe != nil {
-			n, err = sock.Splice(pd.pipe.r, dst.fd, pd.to-pd.from)
-		} else {
+		switch {
+		case pd.pipe == nil:
 			n, err = l.send(c, dst, pd.buf[pd.from:pd.to])
+		case dst == &c.half[serverSide] && l.withholds(c):
+			err = syscall.EAGAIN
+		default:
+			n, err = sock.Splice(pd.pipe.r, dst.fd, pd.to-pd.from)
 		}
 		switch {
 		case n > 0:

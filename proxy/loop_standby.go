@@ -248,6 +248,7 @@ func (l *loop) resetAll() {
 		l.closeWithCause(c, NodeStandsBy)
 	})
 	closeAll(append(clients, servers...))
+	l.withholding = withholding{}
 }
 
 // detach takes the descriptor from h, sets it to reset on close, and appends it to fds.

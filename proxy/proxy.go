@@ -107,6 +107,9 @@ type Options struct {
 	// none.
 	Survival *Survival
 
+	// Gate withholds what the kernel has of the clients' bytes, see RelayUntil. nil means that it does not.
+	Gate Gate
+
 	// Paused starts the proxy paused, see Proxy.Pause.
 	Paused bool
 
@@ -142,8 +145,9 @@ type Proxy struct {
 	health     *backend.Monitor
 	handedOver atomic.Bool // see FinishHandover
 
-	drainBegun wait.Signal // wakes runDrainSweep
-	foreign    foreignConns
+	drainBegun      wait.Signal // wakes runDrainSweep
+	suspensionBegun wait.Signal // wakes runLockRelease
+	foreign         foreignConns
 
 	ticketRing     certs.Tickets
 	ticketKeys     atomic.Pointer[[]state.TicketKey] // as the state has them
@@ -256,6 +260,7 @@ func New(opts Options) *Proxy {
 		opts.Log = discardLog
 	}
 	p := &Proxy{opts: opts, log: opts.Log, files: newServiceFiles(), prepared: map[listenAddr]*listener{}, ticketCheck: wait.NewSignal(), drainBegun: wait.NewSignal()}
+	p.suspensionBegun = wait.NewSignal()
 	p.frontends.Store(&map[string]*frontend{})
 	p.geoip = acl.NewCountries(opts.Log)
 	p.engine = newEngine(p)
@@ -285,6 +290,8 @@ func (p *Proxy) Run(ctx context.Context) error {
 	p.background.Go(func() { p.geoip.Watch(base) })
 	p.background.Go(func() { p.health.Run(base) })
 	p.background.Go(func() { p.runDrainSweep(base) })
+	p.background.Go(func() { p.runLockRelease(base) })
+	p.background.Go(func() { p.engine.runWithholding(base) })
 	p.background.Go(func() { p.engine.sweepKept(base) })
 	p.background.Go(func() { p.engine.sources.refresh(base) })
 	p.background.Go(func() { p.engine.runSurvival(base, func() map[string]*frontend { return *p.frontends.Load() }) })

@@ -32,8 +32,8 @@ const (
 	Draining
 
 	// Suspended is Standby for new clients, but keeps the connections and flows, promoted ones too: the
-	// addresses are gone, and may come back. Services with `on_down reset` are checked as in Serving.
-	// It can be entered only from Serving.
+	// addresses are gone, and may come back. Services with `on_down reset` are checked as in Serving,
+	// and see runLockRelease. It can be entered only from Serving.
 	Suspended
 )
 
@@ -51,6 +51,7 @@ func (p *Proxy) SetMode(m Mode) {
 		p.wakeIdlers()
 	case Standby:
 		p.engine.enterStandby()
+		p.engine.lease.changed.Send() // nothing is withheld any more
 		p.EndMove()
 	case Draining:
 		if p.engine.enterDraining() {
@@ -65,6 +66,7 @@ func (p *Proxy) SetMode(m Mode) {
 			f.backend.SetSuspended(true) // first, or a new view would drop this node's verdicts
 		}
 		p.engine.suspend()
+		p.suspensionBegun.Send()
 	}
 	for _, f := range *p.frontends.Load() {
 		f.backend.SetDraining(m == Draining || m == Suspended)

@@ -104,10 +104,13 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	o := d.proxyOptions(plan)
 	o.OtherNodeServes, o.FindChallenge, o.Survival = m.sharesClients, m.findChallenge, m.survivalOptions(announcer)
 	o.GatewaySince = gatewaySince(announcer)
+	if o.Network == nil {
+		o.Gate = vip.NewGate(d.local.Load().Cluster)
+	}
 	d.certificates = d.newCertificateManager(m.ordersCertificates, m.keys...)
 	d.build(o, m.mayForward, m.followsDNS)
 	m.proxy, m.direct = d.proxy, d.direct
-	m.drains = m.newDrainer(announcer, d.managementPorts)
+	m.drains = m.newDrainer(announcer, d.managementPorts, d.commands.RepeatCloses)
 	m.owner = m.newOwner(announcer)
 	m.openSurvival()
 	d.commands.SetMember(m.node, m.selfStatus, m.owner.Impairment(holder.SourceDoctor), m.takeAddresses)

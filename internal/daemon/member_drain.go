@@ -14,7 +14,7 @@ import (
 )
 
 // newDrainer connects what keeps this node's connections across a planned move.
-func (m *member) newDrainer(announcer holder.Announcer, managementPorts func() []uint16) *drain.Drainer {
+func (m *member) newDrainer(announcer holder.Announcer, managementPorts func() []uint16, repeatCloses func(context.Context, time.Time) error) *drain.Drainer {
 	c := drain.Config{
 		Self: nodeID(m.node.ID()), Traffic: m.proxy, Table: m.records.Table(records.Draining), Report: m.node.Self, Log: m.log,
 		Call: func(ctx context.Context, peer cluster.ID, request []byte) ([]byte, error) {
@@ -30,6 +30,11 @@ func (m *member) newDrainer(announcer holder.Announcer, managementPorts func() [
 		Limit:            func() time.Duration { return m.node.View().Global.TransferDrainTime() },
 		HeartbeatTimeout: func() time.Duration { return m.local.Load().Timing() },
 		ManagementPorts:  managementPorts,
+		ApplyMissed: func(ctx context.Context) error {
+			since, before := m.owner.LastLease()
+			m.proxy.ResetMissed(before, m.node.View())
+			return repeatCloses(ctx, since)
+		},
 	}
 	if m.local.Load().Announce.ByARP() {
 		c.Kernel, _ = announcer.(drain.Kernel)

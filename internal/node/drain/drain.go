@@ -41,6 +41,9 @@ type Config struct {
 	Applied func() uint64
 	// CloseBanned closes the connections of the clients that are banned by now.
 	CloseBanned func()
+	// ApplyMissed ends the connections that this node would have ended, had it not been suspended. After
+	// an error it is not known which those are.
+	ApplyMissed func(context.Context) error
 	// Limit returns how long a drain may last; 0: there is none.
 	Limit            func() time.Duration
 	HeartbeatTimeout func() time.Duration
@@ -70,6 +73,7 @@ type Diverter interface {
 // Traffic is what a Drainer needs of proxy.Proxy.
 type Traffic interface {
 	SetMode(proxy.Mode)
+	RelayUntil(time.Time)
 	BeginMove()
 	EndMove()
 	CanRejoin() bool

@@ -56,6 +56,8 @@ type node struct {
 	settling  string
 	mode      proxy.Mode
 	allowed   time.Time
+	relays    time.Time // until when
+	missed    error     // of ApplyMissed
 	cutOff    bool
 	exited    bool
 	suspended bool
@@ -77,6 +79,7 @@ func newWorldWith(t testing.TB, heartbeat time.Duration) *world {
 			Suspended:       func() bool { return locked(w, func() bool { return n.suspended }) },
 			Applied:         func() uint64 { return locked(w, func() uint64 { return n.applied }) },
 			CloseBanned:     func() { w.do(func() { n.bansAsOf = n.applied }) },
+			ApplyMissed:     func(context.Context) error { return locked(w, func() error { return n.missed }) },
 			ManagementPorts: func() []uint16 { return []uint16{9100} },
 		})
 		w.do(func() { w.nodes = append(w.nodes, n) })
@@ -179,6 +182,7 @@ func (n *node) Settle(to string, _ []vip.Port, _ []inet.Flow) error {
 
 func (n *node) EndSettling() error                               { return n.Settle("", nil, nil) }
 func (n *node) SetMode(m proxy.Mode)                             { n.w.do(func() { n.mode = m }) }
+func (n *node) RelayUntil(end time.Time)                         { n.w.do(func() { n.relays = end }) }
 func (*node) Confirm(context.Context, cluster.ID) error          { return nil }
 func (*node) Allowed() (packets, answers bool)                   { return true, true }
 func (*node) Endpoints() ([]vip.Endpoint, error)                 { return []vip.Endpoint{{}}, nil }

@@ -37,9 +37,10 @@ func (g *grants) first(ctx context.Context) error {
 func (g *grants) pause(ctx context.Context) bool { return wait.Sleep(ctx, g.grantTime()/4) }
 
 // run renews the grant until ctx ends, and passes each to allow. It calls lost when the drain can
-// not go on.
+// not go on. A grant without forwarding lets no bytes reach the servers: the clients have been reset.
 func (g *grants) run(ctx context.Context, allow func(until time.Time), lost func(why error)) {
 	allow(g.until)
+	g.Traffic.RelayUntil(g.until)
 	answered := time.Now()
 	for {
 		switch err := g.renew(ctx); {
@@ -51,6 +52,7 @@ func (g *grants) run(ctx context.Context, allow func(until time.Time), lost func
 			}
 			answered = time.Now()
 			allow(g.until)
+			g.Traffic.RelayUntil(g.until)
 		case errors.Is(err, errNotForwarded):
 			allow(g.until)
 			lost(err)

@@ -44,6 +44,9 @@ func (d *Drainer) rejoin(ctx context.Context, holder cluster.ID) (left int, err 
 		d.cfg.Diverter.RefuseNew()
 	}
 	d.cfg.Traffic.Rejoin()
+	if err := d.cfg.ApplyMissed(ctx); err != nil {
+		return 0, err
+	}
 	d.list.late = true
 	if left, err = d.publish(ctx, holder); err != nil || left == 0 {
 		return 0, err

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func TestRejoinSparesOtherProgramsAndNewerConnections(t *testing.T) {
@@ -20,4 +21,33 @@ func TestRejoinSparesOtherProgramsAndNewerConnections(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestNoLateDrainWithoutKnowingWhatWasMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[0], w.nodes[1]
+		a.accept(client(1, 80))
+		w.do(func() { w.holder, a.missed = b, errNoList })
+		if drains, got := a.Drainer.Rejoin(t.Context()), b.forwardsTo(a); drains || got != nil {
+			t.Errorf("drains %t, and %v is forwarded; want neither", drains, got)
+		}
+	})
+}
+
+func TestGrantWithoutForwardingRelaysNothing(t *testing.T) {
+	draining(t, func(t *testing.T, w *world, a, _, _ *node) {
+		cut := time.Now()
+		if end := locked(w, func() time.Time { return a.relays }); !end.After(cut) {
+			t.Errorf("a draining node has stopped relaying %v ago", cut.Sub(end))
+		}
+		w.do(func() { a.cutOff = true })
+		time.Sleep(time.Minute)
+		w.do(func() { a.cutOff = false })
+		time.Sleep(time.Second)
+		a.wasReset(t)
+		if end := locked(w, func() time.Time { return a.relays }); end.Sub(cut) > beat {
+			t.Errorf("it has relayed until %v after the cut", end.Sub(cut))
+		}
+	})
 }

@@ -30,6 +30,7 @@ type Leases interface {
 // traffic is what a holder needs of the data plane.
 type traffic interface {
 	SetMode(proxy.Mode)
+	RelayUntil(time.Time)
 }
 
 // Holder holds the addresses and serves clients while the lease is valid, then undoes both in
@@ -61,6 +62,8 @@ type Holder struct {
 	BeforeServe func(term uint64)
 	// Drain keeps the connections after a transfer; nil: they are reset.
 	Drain Drain
+	// OnLease is called whenever the time for which this node serves is set; may be nil.
+	OnLease func()
 	// OnEvent is called when a term begins, is ending, and has ended.
 	OnEvent func(e Event, term uint64)
 	// OnChange is called when overdue is set, and when a suspension begins, is superseded or is given up.
@@ -70,7 +73,8 @@ type Holder struct {
 	// have failed, and this node may be the only other one that can hold the addresses.
 	overdue atomic.Bool
 
-	released    uint64 // the last term whose release was announced
+	released    uint64    // the last term whose release was announced
+	heldUntil   time.Time // see hold; long before a suspension if the process was frozen
 	suspensions suspensions
 }
 
@@ -180,7 +184,7 @@ func (v *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
 		case l.Term != term || !l.Valid:
 			return endLost, term
 		default:
-			v.Address.SetDesired(vip.Desired{Hold: true, Until: l.Until, Answer: true, Term: term})
+			v.hold(vip.Desired{Hold: true, Until: l.Until, Answer: true, Term: term})
 			// Poll faster as an unrenewed lease nears expiry: Fallback may turn it into a grant
 			// just before.
 			renew.Reset(max(time.Until(l.Until)/2, time.Millisecond))
@@ -192,6 +196,15 @@ func (v *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
 		case <-v.LeaseRenewed():
 		case <-renew.C:
 		}
+	}
+}
+
+// hold lets the clients' packets in, and their bytes out to the servers, for the same time.
+func (v *Holder) hold(d vip.Desired) {
+	v.Address.SetDesired(d)
+	v.Traffic.RelayUntil(d.Until)
+	if v.heldUntil = d.Until; v.OnLease != nil {
+		v.OnLease()
 	}
 }
 
@@ -292,7 +305,7 @@ func (v *Holder) release(term uint64) {
 
 // stopAnswering stops answering ARP and neighbour discovery. Packets are still accepted.
 func (v *Holder) stopAnswering(term uint64) {
-	v.Address.SetDesired(vip.Desired{Hold: true, Until: time.Now().Add(v.Address.Delays().Transfer + v.HeartbeatTimeout()), Term: term})
+	v.hold(vip.Desired{Hold: true, Until: time.Now().Add(v.Address.Delays().Transfer + v.HeartbeatTimeout()), Term: term})
 	v.waitVIP(func(s AnnouncerState) bool { return !s.Answering })
 }
 
@@ -306,5 +319,6 @@ func (v *Holder) resetConns(term uint64) {
 // removeAddrs takes the addresses away.
 func (v *Holder) removeAddrs(term uint64) {
 	v.Address.SetDesired(vip.Desired{Term: term})
+	v.Traffic.RelayUntil(time.Now())
 	v.waitVIP(func(s AnnouncerState) bool { return s.Clear })
 }

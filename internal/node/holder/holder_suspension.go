@@ -2,17 +2,41 @@ package holder
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"pen/cluster"
 	"pen/proxy"
+	"pen/state"
 	"pen/vip"
 )
 
 // Losing the lease is not a move: after a pause of the network the same node usually holds again. So
 // the addresses go at once, but the connections stay until they are known to be useless. Resetting
 // them sooner would gain nothing, since without the addresses no reset reaches a client.
+
+// lastLease is the last renewal with which this node has served.
+type lastLease struct {
+	mu   sync.Mutex // guards the rest
+	at   time.Time
+	view *state.View
+}
+
+// LastLease returns when this node's lease was last renewed, and the state that it had applied by then.
+// A suspended node has missed what came later.
+func (o *Owner) LastLease() (time.Time, *state.View) {
+	o.lastLease.mu.Lock()
+	defer o.lastLease.mu.Unlock()
+	return o.lastLease.at, o.lastLease.view
+}
+
+func (o *Owner) noteLease() {
+	view := o.node.View()
+	o.lastLease.mu.Lock()
+	defer o.lastLease.mu.Unlock()
+	o.lastLease.at, o.lastLease.view = time.Now(), view
+}
 
 // suspensions is a Holder's record of the times between a lost lease and the next holder.
 type suspensions struct {
@@ -79,7 +103,8 @@ func (v *Holder) followSuspension(ctx context.Context, s cluster.Suspension, l c
 	}
 	superseded := !v.suspensions.superseded.IsZero()
 	var mayRejoin, ready bool
-	if superseded && v.Drain != nil && time.Since(v.suspensions.superseded) < rejoinTime {
+	// The other nodes warn of a silent node's connections for a limited time, so none may return later.
+	if superseded && v.Drain != nil && time.Since(v.suspensions.superseded) < rejoinTime && time.Since(v.heldUntil) < cluster.MaxSuspension {
 		mayRejoin, ready = v.Drain.CanRejoin()
 	}
 	switch {

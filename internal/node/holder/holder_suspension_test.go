@@ -151,3 +151,22 @@ func TestNodeThatHoldsBeforeItHasRejoinedKeepsNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestBytesAreRelayedOnlyUnderALease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		relays := func() bool {
+			time.Sleep(beat)
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return w.relays.After(time.Now())
+		}
+		play(t, w, w.holder(), func() {
+			for _, l := range []cluster.Lease{stands(3), {}, stands(5)} {
+				if w.set(l); relays() != l.Valid {
+					t.Errorf("with the lease %+v it relays: %t", l, !l.Valid)
+				}
+			}
+		})
+	})
+}

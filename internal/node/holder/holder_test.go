@@ -25,6 +25,7 @@ type world struct {
 	other   uint64 // the term in which another node leads
 	changed chan struct{}
 	want    vip.Desired
+	relays  time.Time // until when
 	state   AnnouncerState
 	moved   chan struct{}
 	stuck   bool // the kernel does nothing
@@ -83,6 +84,12 @@ func (w *world) SetMode(m proxy.Mode) {
 	default:
 		w.did("standby, clear %t", w.state.Clear)
 	}
+}
+
+func (w *world) RelayUntil(end time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.relays = end
 }
 
 func (w *world) became(e Event, term uint64) {

@@ -35,6 +35,7 @@ type Owner struct {
 	monitor     *reach.Monitor
 	addresses   addressList
 	anycast     *anycast // nil without Config.Anycast
+	lastLease   lastLease
 
 	terms      context.Context // no term begins or goes on after it has ended
 	endTerms   context.CancelFunc
@@ -72,7 +73,7 @@ func NewOwner(c Config) *Owner {
 		Eligible:         o.mayBeginTerm,
 		NewLeader:        o.transfers.HasSuccessor, SuccessorHolds: o.transfers.SuccessorHolds, Continues: o.fallback.Follows,
 		BeforeServe: o.beforeServe, OnEvent: o.roles.Handle, Mandatory: c.Mandatory, Drain: c.Drain,
-		Superseded: o.transfers.Superseded, Unfenced: len(c.Addresses) == 0, OnChange: o.Recheck,
+		Superseded: o.transfers.Superseded, Unfenced: len(c.Addresses) == 0, OnChange: o.Recheck, OnLease: o.noteLease,
 	}
 	return o
 }

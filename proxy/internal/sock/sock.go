@@ -154,3 +154,7 @@ func Unreachable(err Errno) bool {
 	}
 	return false
 }
+
+// WithheldPriority is the SO_PRIORITY by which a firewall rule finds the packets of the sockets that
+// Withhold has marked. It spells "pen".
+const WithheldPriority = 0x70656e00

@@ -1,0 +1,36 @@
+//go:build !portable
+
+package sock
+
+import (
+	"math"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Withhold marks a TCP socket with WithheldPriority if the peer has not acknowledged all its data, and
+// reports whether it did. Its close then discards that data, also at the death of the process.
+func Withhold(fd FD) bool {
+	if Unacked(fd) == 0 {
+		return false
+	}
+	ResetOnClose(fd)
+	setOption(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, WithheldPriority)
+	return true
+}
+
+// Release undoes Withhold, and does no harm without it.
+func Release(fd FD) {
+	setOption(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, 0)
+	_ = unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{}) // every socket has it
+}
+
+// Unheard returns how long ago the peer of a TCP socket last sent data or an acknowledgement.
+func Unheard(fd FD) time.Duration {
+	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return math.MaxInt64
+	}
+	return time.Duration(min(info.Last_ack_recv, info.Last_data_recv)) * time.Millisecond
+}

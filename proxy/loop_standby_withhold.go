@@ -1,0 +1,150 @@
+package proxy
+
+import (
+	"time"
+
+	"pen/proxy/internal/sock"
+)
+
+// withholding is a loop's part of standby_withhold.go. Its maps may name connections that have ended.
+type withholding struct {
+	conns    map[connRef]bool // those that have bytes for their servers
+	unproven map[connRef]bool // the clients that have not been heard since rejoined
+	rejoined time.Time
+}
+
+func refOf(c *conn) connRef { return connRef{c.index, c.half[clientSide].gen} }
+
+// isStalled reports whether c's server may get no data now. Its silence then says nothing about it.
+func (l *loop) isStalled(c *conn) bool {
+	if l.engine.leaseIsOver() {
+		return l.isFenced(c)
+	}
+	return !l.isProven(c)
+}
+
+// withholds is isStalled for a connection that is about to write. It continues by itself later.
+func (l *loop) withholds(c *conn) bool {
+	if !l.isStalled(c) {
+		return false
+	}
+	if !l.isWithheld(c) {
+		l.noteWithheld(c)
+	}
+	return true
+}
+
+func (l *loop) isWithheld(c *conn) bool { return l.withholding.conns[refOf(c)] }
+
+func (l *loop) noteWithheld(c *conn) {
+	w := &l.withholding
+	if len(w.conns) == 0 {
+		w.conns = map[connRef]bool{}
+		l.engine.lease.changed.Send()
+	}
+	w.conns[refOf(c)] = true
+}
+
+// clientOf returns the connection that has the socket of c's client.
+func (l *loop) clientOf(c *conn) *conn {
+	if c.half[clientSide].is(isStream) {
+		return l.http.at(c.index).session.conn
+	}
+	return c
+}
+
+// isFenced reports whether c has a TCP client that the holder of the addresses could reset.
+func (l *loop) isFenced(c *conn) bool {
+	client := l.clientOf(c)
+	fd := client.half[clientSide].fd
+	return fd >= 0 && !client.stays() && l.engine.sources.isVirtual(sock.LocalAddr(fd).Addr())
+}
+
+// awaitProofs withholds the bytes of all present clients, each until it is heard again.
+func (l *loop) awaitProofs() {
+	w := &l.withholding
+	w.unproven, w.rejoined = map[connRef]bool{}, time.Now()
+	l.conns.all(func(c *conn) {
+		if !c.half[clientSide].is(isStream) && l.isFenced(c) {
+			w.unproven[refOf(c)] = true
+		}
+	})
+}
+
+// isProven reports whether c's client is known to be connected, or need not be. One that has closed its
+// side may have given up, and sent newer data since.
+func (l *loop) isProven(c *conn) bool {
+	w := &l.withholding
+	if len(w.unproven) == 0 {
+		return true
+	}
+	client := l.clientOf(c)
+	if w.unproven[refOf(client)] && (client.hasLeft() || sock.Unheard(client.half[clientSide].fd) >= time.Since(w.rejoined)) {
+		return false
+	}
+	delete(w.unproven, refOf(client))
+	return true
+}
+
+func (c *conn) hasLeft() bool { return c.half[clientSide].is(peerEnded | readEnded) }
+
+// forgetProven leaves only the clients that still owe a proof, so that writes soon look at none.
+func (l *loop) forgetProven() {
+	for ref := range l.withholding.unproven {
+		if c := l.conns.at(ref.index); refOf(c) != ref || l.isProven(c) {
+			delete(l.withholding.unproven, ref)
+		}
+	}
+}
+
+// sweepWithheld withholds what the kernel has if the lease is over, and otherwise releases what may go
+// on. It reports whether any bytes are withheld.
+func (l *loop) sweepWithheld() bool {
+	over := l.engine.leaseIsOver()
+	if over {
+		l.conns.all(func(c *conn) {
+			if c.hasTCPServer() && l.isFenced(c) && sock.Withhold(c.half[serverSide].fd) {
+				l.noteWithheld(c)
+			}
+		})
+	}
+	for ref := range l.withholding.conns {
+		switch c := l.conns.at(ref.index); {
+		case refOf(c) != ref || c.phase == phaseClosing && !c.reachesServer():
+			delete(l.withholding.conns, ref)
+		case over:
+		case l.isProven(c):
+			delete(l.withholding.conns, ref)
+			l.release(c)
+		case l.clientOf(c).hasLeft():
+			l.cutServer(c, ClientReset)
+		}
+	}
+	return len(l.withholding.conns) > 0
+}
+
+// hasTCPServer reports whether c relays to a server over a TCP socket.
+func (c *conn) hasTCPServer() bool {
+	return c.holdsStream() && c.half[serverSide].fd >= 0 && c.server != nil && c.server.Path() == ""
+}
+
+// release lets c's bytes go on. A socket that has refused no write reports no event.
+func (l *loop) release(c *conn) {
+	sock.Release(c.half[serverSide].fd)
+	if c.isPastConnect() && c.reachesServer() {
+		l.handleEvent(c, serverSide, sock.Writable)
+	}
+}
+
+// resetUnacknowledged discards the withheld bytes that are with the kernel, and reports whether there
+// were any.
+func (l *loop) resetUnacknowledged() (some bool) {
+	for ref := range l.withholding.conns {
+		if c := l.conns.at(ref.index); refOf(c) == ref && c.hasTCPServer() && sock.Unacked(c.half[serverSide].fd) > 0 {
+			c.frontend.resetByStandby.Add(1)
+			l.cutServer(c, NodeStandsBy)
+			some = true
+		}
+	}
+	return some
+}
