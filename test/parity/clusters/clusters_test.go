@@ -24,10 +24,16 @@ var (
 	otherPen  = flag.String("pen", "", "test this release, such as 1.4.0, or the pen and penctl in this absolute directory")
 )
 
-// fixedSeeds run with the other tests. Each comment says what the seed finds in 1.4.0.
+// fixedSeeds run with the other tests. Each comment says what the seed finds in an earlier release.
+// The longest comes first.
 var fixedSeeds = []uint64{
+	// In 1.5.0:
+	573, // the clients of a server on a pair's dead standby hang for good
+	492, // a holder that was cut off delivers old writes, also after close and wait
+	312, // so does one that was frozen
+	// In 1.4.0:
 	529, // a pause of the switch resets every connection
-	198, // a pair's survivor resets its connections when the other node's cable is back
+	198, // a pair's survivor resets its connections when the other node's cable is back; in 1.5.0, one outlasts close
 	541, // an outage of all servers resets their connections
 	473, // slow pages move users off a healthy server
 }
@@ -58,8 +64,9 @@ func TestClusters(t *testing.T) {
 				judging.Lock()
 				defer judging.Unlock()
 				pen, peer := records[0], records[1]
-				if failures := judge(p, pen, peer, total); len(failures) > 0 {
-					t.Errorf("pen alone has lost:\n%s\nthe peers %s\npen %s\n%s", strings.Join(failures, "\n"), peer, pen, pen.log)
+				t.Logf("the peers %s\npen %s", peer, pen)
+				if failures := append(judge(p, pen, peer, total), judgeEnds(p, pen, peer, total)...); len(failures) > 0 {
+					t.Errorf("pen has failed:\n%s\n%s", strings.Join(failures, "\n"), pen.log)
 				}
 			})
 			return nil

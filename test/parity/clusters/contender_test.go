@@ -21,7 +21,15 @@ const (
 	tcpPort   = 143 // plain TCP, sticky by address
 	webPort   = 80  // HTTP, sticky by cookie
 	quietPort = 81  // the same, for slow pages and long polls alone
+
+	// These are like the first two, for writers alone. Only they get the operator's commands.
+	tcpStorePort = 5432
+	webStorePort = 82
 )
+
+var tcpPorts, webPorts = []uint16{tcpPort, tcpStorePort}, []uint16{webPort, quietPort, webStorePort}
+
+func serviceName(port uint16) string { return fmt.Sprint("port", port) }
 
 // contender is the software on the nodes of one site.
 type contender interface {
@@ -69,11 +77,13 @@ func (p peers) install(s *site) {
 	for _, n := range s.proxies() {
 		file += fmt.Sprintf("\tpeer %s %s:1024\n", n.Name, n.Addr)
 	}
-	file += fmt.Sprintf("listen plain\n\tbind *:%d\n\tmode tcp\n\tstick-table type ip size 10k expire 1h peers nodes\n\tstick on src\n", tcpPort)
-	file += serverLines("\tserver %s %s:8080 check\n")
-	for _, port := range []int{webPort, quietPort} {
-		file += fmt.Sprintf("listen web%d\n\tbind *:%[1]d\n\tmode http\n\tcookie route insert indirect\n\toption httpchk GET /health\n", port)
-		file += serverLines("\tserver %s %s:8080 check cookie %[1]s\n")
+	for _, port := range tcpPorts {
+		file += fmt.Sprintf("listen %s\n\tbind *:%d\n\tmode tcp\n\tstick-table type ip size 10k expire 1h peers nodes\n\tstick on src\n", serviceName(port), port)
+		file += s.serverLines("\tserver %s %s:8080 check\n")
+	}
+	for _, port := range webPorts {
+		file += fmt.Sprintf("listen %s\n\tbind *:%d\n\tmode http\n\tcookie route insert indirect\n\toption httpchk GET /health\n", serviceName(port), port)
+		file += s.serverLines("\tserver %s %s:8080 check cookie %[1]s\n")
 	}
 	for i, n := range s.proxies() {
 		rig.WriteFile(s.t, n.Dir, "haproxy.cfg", file)
@@ -82,9 +92,9 @@ func (p peers) install(s *site) {
 }
 
 // serverLines formats each server's name and address.
-func serverLines(format string) (lines string) {
+func (p *plan) serverLines(format string) (lines string) {
 	for i := range serverCount {
-		lines += fmt.Sprintf(format, serverName(i), serverIP(i))
+		lines += fmt.Sprintf(format, serverName(i), p.serverIP(i))
 	}
 	return lines
 }
@@ -110,6 +120,9 @@ func (peers) ready(s *site) bool {
 	})
 }
 
+// sourceVIP is the address from which `survive` connects to the servers.
+const sourceVIP = "vip 10.0.1.10/24\n"
+
 // pens is pen, from a directory.
 type pens struct {
 	bin     string
@@ -128,7 +141,7 @@ func (p *pens) install(s *site) {
 		members[2] += ":witness"
 	}
 	write := recipeFile
-	if s.source == imported {
+	if s.source == imported || s.source == importedSurviving {
 		write = p.importedFile
 	}
 	file := write(s, members)
@@ -146,6 +159,13 @@ func (p *pens) importedFile(s *site, members []string) string {
 	if len(file) == 0 { // a warning alone is an exit status of 1
 		s.t.Fatalf("%s: %v\n%s", cmd, err, &report)
 	}
+	if s.source == importedSurviving {
+		service := "\nservice " + serviceName(tcpPort) + "\n"
+		if !strings.Contains(string(file), service) {
+			s.t.Fatalf("the import lacks %q:\n%s", service, file)
+		}
+		return sourceVIP + strings.Replace(string(file), service, service+"survive\n", 1)
+	}
 	return string(file)
 }
 
@@ -154,7 +174,7 @@ var (
 	localLines    = regexp.MustCompile(`(?m)^(peers|listen|ssl_certificate|route) .*\n`)
 )
 
-// recipeFile returns the manual's recipe for sessions in one file and without TLS, and a checked TCP service.
+// recipeFile returns the manual's recipe for sessions in one file and without TLS, and checked TCP services.
 func recipeFile(s *site, members []string) string {
 	page, err := os.ReadFile("../../../docs/recipes.md")
 	s.must(err)
@@ -162,15 +182,17 @@ func recipeFile(s *site, members []string) string {
 	if parts == nil {
 		s.t.Fatal("the manual has no recipe for sessions")
 	}
-	servers := serverLines("server %s %s:8080\n")
+	servers := s.serverLines("server %s %s:8080\n")
 	file := fmt.Sprintf("%s%speers %s\n", parts[1], parts[2], strings.Join(members, " "))
-	plain := fmt.Sprintf("service plain\nlisten %s:%d\nretries 3\nhealth tcp\nhealth_fall 3\nhealth_fast_interval 2\n%s", lab.VIP, tcpPort, servers)
+	plain := "retries 3\nhealth tcp\nhealth_fall 3\nhealth_fast_interval 2\n"
 	if s.source == surviving {
-		plain = "vip 10.0.1.10/24\n" + plain + "survive\n"
+		file, plain = file+sourceVIP, plain+"survive\n"
 	}
-	file += plain
-	for _, port := range []int{webPort, quietPort} {
-		file += fmt.Sprintf("service web%d\nlisten %[1]d\n%s%s", port, parts[3], servers)
+	for _, port := range tcpPorts {
+		file += fmt.Sprintf("service %s\nlisten %s:%d\n%s%s", serviceName(port), lab.VIP, port, plain, servers)
+	}
+	for _, port := range webPorts {
+		file += fmt.Sprintf("service %s\nlisten %d\n%s%s", serviceName(port), port, parts[3], servers)
 	}
 	return file
 }
@@ -178,6 +200,27 @@ func recipeFile(s *site, members []string) string {
 func (p *pens) start(s *site, n *lab.Node) []*lab.Process {
 	s.must(p.cluster.Start(n))
 	return []*lab.Process{p.cluster.Pen(n)}
+}
+
+// takeOut takes a server out of the writers' services, as the manual does for a deployment.
+func (p *pens) takeOut(s *site, server string) {
+	for _, port := range []uint16{tcpStorePort, webStorePort} {
+		ask := func(command string) report {
+			line := "service " + serviceName(port) + " server " + server + " " + command
+			reply, err := p.cluster.Ask(s.t.Context(), s.holder(), strings.Fields(line)...)
+			if err != nil && strings.Contains(reply, "cluster force") {
+				reply, err = p.cluster.Ask(s.t.Context(), s.holder(), strings.Fields("cluster force "+line)...)
+			}
+			return report{s.now(), port, server, command, reply, err != nil}
+		}
+		reports := []report{ask("state maint")}
+		if !reports[0].failed { // otherwise new clients may come after `close`
+			reports = []report{ask("close"), ask("wait 1")}
+		}
+		s.mu.Lock()
+		s.record.reports = append(s.record.reports, reports...)
+		s.mu.Unlock()
+	}
 }
 
 func (p *pens) ready(s *site) bool {

@@ -3,8 +3,11 @@
 package clusters
 
 import (
+	"cmp"
 	"fmt"
+	"sync"
 	"syscall"
+	"time"
 
 	"pen/test/lab"
 )
@@ -16,20 +19,43 @@ var routerPort = port{"gateway", "front"}
 
 // refuse closes a server's port. Closing its listener would also reset whoever happens to be in the
 // backlog, which differs between the sites.
-const refuse = "table ip closed { chain input { type filter hook input priority 0; tcp flags == syn reject with tcp reset; }; }"
+const refuse = "table ip closed { chain input { type filter hook input priority 0; tcp dport 8080 tcp flags == syn reject with tcp reset; }; }"
 
-// inflict waits for a fault's time, and returns when the fault is over.
-func (s *site) inflict(f fault) {
+// inflict waits for a fault's time, and returns when the fault is over. An endless one is never repaired.
+func (s *site) inflict(f fault, operated bool) {
 	s.sleepUntil(f.from)
 	actual, n := f, s.node(f.part)
 	actual.from = s.now()
 	repair := s.begin(f, n)
-	s.sleepUntil(s.now() + f.length())
-	repair()
-	actual.to = s.now()
+	over, lodger := s.now()+f.length(), s.serverOn(n)
+	var operator sync.WaitGroup
+	defer operator.Wait()
+	if p, ok := s.contender.(*pens); ok && operated {
+		// The server that may be away is taken out, so that the other one still works.
+		operator.Go(func() { s.sleepUntil(over - f.length()/4); p.takeOut(s, cmp.Or(lodger, s.servers[0]).port.name) })
+	}
+	if actual.to = s.end + patience; !f.endless {
+		s.sleepUntil(over)
+		repair()
+		actual.to = s.now()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.record.faults = append(s.record.faults, actual)
+	if lodger != nil && (f.manner == off || f.manner == severed) {
+		actual.part, actual.server = oneServer, lodger.port.name
+		s.record.faults = append(s.record.faults, actual)
+	}
+}
+
+// serverOn returns the server that runs on a node, or nil.
+func (s *site) serverOn(n *lab.Node) *server {
+	for i, v := range s.servers {
+		if s.colocated && s.lab.Nodes[i] == n {
+			return v
+		}
+	}
+	return nil
 }
 
 func (s *site) begin(f fault, n *lab.Node) (repair func()) {
@@ -41,8 +67,17 @@ func (s *site) begin(f fault, n *lab.Node) (repair func()) {
 		}
 		s.must(s.lab.SwitchHost().IP(lines))
 		return func() { s.connect(ports...) }
+	case f.manner == severed:
+		front, back := n.SwitchPorts()
+		s.must(s.lab.SwitchHost().IP("link set " + back + " nomaster"))
+		time.Sleep(300 * time.Millisecond) // the node takes a request from each busy writer, and cannot deliver it
+		s.must(s.lab.SwitchHost().IP("link set " + front + " nomaster"))
+		return func() { s.connect(port{back, "back"}, port{front, "front"}) }
 	case f.manner == off:
 		s.must(n.PowerOff())
+		if v := s.serverOn(n); v != nil {
+			v.restart()
+		}
 		return func() { s.must(n.PowerOn()); s.boot(n) }
 	case n != nil:
 		n.Signal(syscall.SIGSTOP)
@@ -76,7 +111,12 @@ func (s *site) node(p part) *lab.Node {
 
 // hits reports whether the fault separates a server from all nodes.
 func (f fault) hits(server string) bool {
-	return f.part == wholeSwitch || f.part == allServers || f.part == oneServer && server == serverName(0)
+	return f.part == wholeSwitch || f.part == allServers || f.part == oneServer && server == f.server
+}
+
+// silences reports whether one server's machine answers nothing, while the other server works.
+func (f fault) silences() bool {
+	return f.part == oneServer && f.manner != frozen && f.manner != refusing
 }
 
 func (s *site) onServers(f fault, do func(*server)) {
@@ -101,7 +141,9 @@ func (s *site) ports(f fault, victim *lab.Node) (all []port) {
 	if f.part == router {
 		all = append(all, routerPort)
 	}
-	s.onServers(f, func(v *server) { all = append(all, v.port) })
+	if !s.colocated {
+		s.onServers(f, func(v *server) { all = append(all, v.port) })
+	}
 	return all
 }
 

@@ -4,6 +4,7 @@ package clusters
 
 import (
 	"io"
+	"slices"
 	"testing"
 	"time"
 )
@@ -38,6 +39,41 @@ func TestExceptionsAreNarrow(t *testing.T) {
 		r := &record{faults: []fault{c.fault}, moves: c.moves}
 		loss := stake{class{kind: c.kind, server: serverName(c.server)}, span{c.opened, 9 * s}, span{9 * s, 9 * s}, io.EOF}
 		if got := r.explain(p, loss); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// TestEndsAreJudged: a server loses power at 2.5 s, and its clients must be freed by 14.5 s.
+func TestEndsAreJudged(t *testing.T) {
+	const s = time.Second
+	dead, sound := serverName(0), serverName(1)
+	waited := func(server string, to time.Duration) []*user {
+		return []*user{{connections: []connection{{waits: []waiting{{span: span{3 * s, to}, server: server}}}}}}
+	}
+	writer, closed := []*user{{}}, report{at: 5 * s, port: tcpStorePort, server: dead, reply: "closed 0\n"}
+	warning := closed
+	warning.reply += "warning: pen1 may still have connections\n"
+	for name, c := range map[string]struct {
+		record record
+		want   []outcome
+	}{
+		"a reset in time":              {record{users: waited(dead, 14*s)}, []outcome{freed}},
+		"a late reset":                 {record{users: waited(dead, 15*s)}, []outcome{hung}},
+		"a new client hangs":           {record{users: waited("", 15*s)}, []outcome{hung}},
+		"a long poll at the other one": {record{users: waited(sound, 15*s)}, nil},
+		"a lost write":                 {record{users: writer, arrivals: []arrival{{s, dead, 0, 1}, {s, sound, 0, 3}}}, []outcome{inOrder, inOrder}},
+		"an old write":                 {record{users: writer, arrivals: []arrival{{s, sound, 0, 3}, {s, dead, 0, 2}}}, []outcome{inOrder, overtaken}},
+		"data for the other server":    {record{users: writer, arrivals: []arrival{{9 * s, sound, 0, 1}}, reports: []report{closed}}, []outcome{inOrder, final}},
+		"data after close":             {record{users: writer, arrivals: []arrival{{9 * s, dead, 0, 1}}, reports: []report{closed}}, []outcome{inOrder, untrue}},
+		"the same with a warning":      {record{users: writer, arrivals: []arrival{{9 * s, dead, 0, 1}}, reports: []report{warning}}, []outcome{inOrder, warned}},
+	} {
+		c.record.faults = []fault{lasting(oneServer, off, 20)}
+		var got []outcome
+		for _, v := range c.record.verdicts(&plan{source: recipe, groups: []group{{port: tcpStorePort}}}) {
+			got = append(got, v.outcome)
+		}
+		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}

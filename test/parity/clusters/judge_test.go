@@ -26,7 +26,7 @@ const (
 	takeover    outcome = "lost in a real takeover"
 	stalled     outcome = "lost in a takeover after the test's machine stalled"
 	pastConnect outcome = "lost at a limit: a request found its server away for too long"
-	pastSilence outcome = "lost at a limit: its server alone was unreachable for too long"
+	pastSilence outcome = "lost at a limit: its server alone was unreachable for too long, or lost power"
 	lost        outcome = "LOST BY PEN ALONE"
 )
 
@@ -48,6 +48,9 @@ type stake struct {
 
 func (r *record) stakes(p *plan) (all []stake) {
 	for _, u := range r.users {
+		if p.groups[u.group].writes() { // see judgeEnds
+			continue
+		}
 		for i, c := range u.connections {
 			first := stake{class: class{visit, u.group, i, ""}}
 			if c.server == "" {
@@ -92,7 +95,7 @@ func judge(p *plan, pen, peer *record, counts tally) (failures []string) {
 		}
 		counts.of(s.kind, o).pen++
 		if g := p.groups[s.group]; o == lost {
-			failures = append(failures, fmt.Sprintf("%s (%s, port %d, server %q) from %.2f, asked at %.2f, lost at %.2f: %v",
+			failures = append(failures, fmt.Sprintf("lost %s (%s, port %d, server %q) from %.2f, asked at %.2f, ended at %.2f: %v",
 				s.kind, g.name, g.port, s.server, s.life.from.Seconds(), s.request.from.Seconds(), s.life.to.Seconds(), s.loss))
 		}
 	}
@@ -159,7 +162,7 @@ func (l limits) givesUp(f fault, request span) bool {
 }
 
 func (l limits) resets(f fault) bool {
-	return f.part == oneServer && (f.manner == silent || f.manner == unplugged) && f.length() >= l.unreachable
+	return f.silences() && (f.manner == off || f.length() >= l.unreachable)
 }
 
 // tally counts outcomes.

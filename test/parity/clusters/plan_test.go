@@ -24,6 +24,8 @@ const (
 	imported  source = "the import"
 	recipe    source = "the recipe"
 	surviving source = "the recipe and survive"
+
+	importedSurviving source = "the import and survive" // only in the table of short faults
 )
 
 // part is what is away in a fault.
@@ -49,6 +51,7 @@ const (
 	frozen    manner = "is frozen" // its kernel still answers
 	off       manner = "has no power"
 	refusing  manner = "refuses connects"
+	severed   manner = "is cut off from the servers, and then from all"
 )
 
 // span is an interval. Like all times, it counts from the start of the play.
@@ -61,18 +64,24 @@ type fault struct {
 	part   part
 	manner manner
 	span
+	server  string // the one, if the part is oneServer
+	endless bool   // its planned span only places the clients
 }
 
 // lasting returns a first fault.
 func lasting(p part, m manner, seconds float64) fault {
-	return fault{p, m, span{firstFault, firstFault + time.Duration(seconds*float64(time.Second))}}
+	length := time.Duration(seconds * float64(time.Second))
+	return fault{part: p, manner: m, span: span{firstFault, firstFault + length}, server: serverName(0)}
 }
 
 func (f fault) String() string {
+	if f.endless {
+		return fmt.Sprintf("%s %s for good", f.part, f.manner)
+	}
 	return fmt.Sprintf("%s %s for %.2g s", f.part, f.manner, f.length().Seconds())
 }
 
-// request is sent at a time, or after the previous response. The server takes delay for it.
+// request is sent at a time, or after the previous response. No server answers it before delay has passed.
 type request struct{ at, delay time.Duration }
 
 // script has the requests of one connection.
@@ -86,6 +95,13 @@ type group struct {
 	scripts []script
 }
 
+// writes reports whether the users number their requests, and reconnect after an error.
+func (g group) writes() bool { return g.port == tcpStorePort || g.port == webStorePort }
+
+// busyWriter is the group that sends keepalive probes throughout, and so learns of a takeover while
+// it waits for a response.
+const busyWriter = "busy writer"
+
 const (
 	stagger    = 10 * time.Millisecond // between the users of a group
 	firstFault = 2500 * time.Millisecond
@@ -94,13 +110,15 @@ const (
 
 // plan is all that a seed draws.
 type plan struct {
-	shape    shape
-	source   source
-	degraded bool // a standby has been stopped beforehand
-	lively   bool // clients connect during the faults, so that not only the checks notice them
-	faults   []fault
-	groups   []group
-	end      time.Duration
+	shape     shape
+	source    source
+	degraded  bool // a standby has been stopped beforehand
+	lively    bool // clients connect during the faults, so that not only the checks notice them
+	colocated bool // the servers run on the first two nodes
+	operated  bool // an operator takes a server out during the last fault
+	faults    []fault
+	groups    []group
+	end       time.Duration
 }
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
@@ -113,13 +131,14 @@ func newPlan(seed uint64) *plan {
 		degraded: r.IntN(6) == 0,
 		lively:   r.IntN(3) > 0,
 	}
-	last := p.drawFault(r, firstFault)
-	if last.length() < 5*time.Second {
-		last = p.drawFault(r, last.to+pick(r, 3*time.Second, 6*time.Second))
+	if first := p.drawFault(r, firstFault); first.length() < 5*time.Second {
+		p.drawFault(r, first.to+pick(r, 3*time.Second, 6*time.Second))
 	}
-	p.end = last.to + aftermath
+	p.vary(rand.New(rand.NewPCG(seed, 4)))
+	p.end = p.faults[len(p.faults)-1].to + aftermath
 	p.addSessions()
 	p.addSlowUsers(r)
+	p.addWriters()
 	for _, f := range p.faults {
 		p.addConnections(f.from - 2*time.Second)
 		if p.lively {
@@ -140,7 +159,7 @@ func (p *plan) drawFault(r *rand.Rand, from time.Duration) fault {
 	if p.shape == witnessed {
 		parts = append(parts, witness, witness)
 	}
-	f, manners := fault{part: pick(r, parts...)}, []manner{silent, unplugged}
+	f, manners := fault{part: pick(r, parts...), server: serverName(0)}, []manner{silent, unplugged}
 	switch f.part {
 	case holder, standby, witness:
 		manners = append(manners, frozen, off)
@@ -151,6 +170,35 @@ func (p *plan) drawFault(r *rand.Rand, from time.Duration) fault {
 	f.manner, f.span = pick(r, manners...), span{from, from + time.Duration(tenths)*time.Second/10}
 	p.faults = append(p.faults, f)
 	return f
+}
+
+// vary has random numbers of its own, so that a new choice here leaves the rest of each plan as it is.
+func (p *plan) vary(r *rand.Rand) {
+	p.operated = r.IntN(2) == 0
+	if p.degraded { // it has no node to spare
+		return
+	}
+	p.colocated = r.IntN(3) == 0
+	for i := range p.faults {
+		f := &p.faults[i]
+		ofCable := f.manner == silent || f.manner == unplugged
+		switch {
+		case ofCable && f.part == holder && r.IntN(2) == 0:
+			f.manner = severed
+		case ofCable && p.colocated && (f.part == oneServer || f.part == allServers):
+			f.part, f.manner = pick(r, holder, standby), severed
+		}
+	}
+	if r.IntN(4) > 0 {
+		return
+	}
+	f := &p.faults[len(p.faults)-1]
+	f.endless, f.to = true, f.from+15*time.Second
+	if !p.colocated && r.IntN(2) == 0 {
+		f.part, f.manner = oneServer, pick(r, silent, unplugged)
+	} else {
+		f.part, f.manner = pick(r, holder, standby), pick(r, off, off, severed, frozen)
+	}
 }
 
 func (p *plan) add(name string, users int, port uint16, scripts ...script) {
@@ -181,6 +229,16 @@ func (p *plan) addConnections(from time.Duration) {
 	}
 }
 
+// addWriters adds two of each kind, one for each server.
+func (p *plan) addWriters() {
+	const turn = 100 * time.Millisecond
+	for _, port := range []uint16{tcpStorePort, webStorePort} {
+		p.add(busyWriter, 2, port, p.every(2*turn, 0))
+		p.add("idle writer", 2, port, p.every(p.end, turn))
+		p.add("waiting writer", 2, port, script{{at: 2 * turn}, {time.Second, p.end - time.Second}})
+	}
+}
+
 func (p *plan) addSessions() {
 	interval := p.end
 	if p.lively {
@@ -202,7 +260,7 @@ func (p *plan) addSlowUsers(r *rand.Rand) {
 }
 
 func (p *plan) String() string {
-	text := fmt.Sprintf("%s, %s, degraded %t, lively %t", p.shape, p.source, p.degraded, p.lively)
+	text := fmt.Sprintf("%s, %s, degraded %t, lively %t, colocated %t, operated %t", p.shape, p.source, p.degraded, p.lively, p.colocated, p.operated)
 	for _, f := range p.faults {
 		text += fmt.Sprintf("; at %v %v", f.from, f)
 	}

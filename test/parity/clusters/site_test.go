@@ -62,8 +62,8 @@ func play(t *testing.T, p *plan, c contender) *record {
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	s.startUsers(&clients)
-	for _, f := range p.faults {
-		s.inflict(f)
+	for i, f := range p.faults {
+		s.inflict(f, p.operated && i == len(p.faults)-1)
 	}
 	clients.Wait()
 	s.mu.Lock()

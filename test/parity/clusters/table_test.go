@@ -18,7 +18,10 @@ var tableRounds = flag.Int("table", 0, "measure the short faults of docs/benchma
 
 const benchmarksPage = "../../../docs/benchmarks.md"
 
-var tableRows = regexp.MustCompile(`(?s)\n## Short faults\n.*?---: \|\n((?:\|[^\n]*\n)*)`)
+var tableRows = regexp.MustCompile(`(?s)\n## Short faults\n.*?\n((?:\|[^\n]*\n)+)`)
+
+const tableHead = "| fault | `pen`, three nodes | the same with `survive` | `pen`, two nodes | keepalived, default | keepalived, `advert_int 0.1` |\n" +
+	"| --- | ---: | ---: | ---: | ---: | ---: |\n"
 
 func TestTable(t *testing.T) {
 	page, err := os.ReadFile(benchmarksPage)
@@ -30,7 +33,7 @@ func TestTable(t *testing.T) {
 		return
 	}
 	needLab(t)
-	rows := ""
+	rows := tableHead
 	for _, f := range []fault{
 		lasting(frontSwitch, silent, 0.5),
 		lasting(wholeSwitch, unplugged, 5),
@@ -50,15 +53,18 @@ func TestTable(t *testing.T) {
 
 func measureRow(t *testing.T, f fault) string {
 	bin, three, two := rig.ChosenBin(t, *otherPen), tablePlan(trio, f), tablePlan(pair, f)
-	var cells [4]cell
+	protected := *three
+	protected.source = importedSurviving
+	var cells [5]cell
 	for range *tableRounds {
-		records := playAll(t, entry{three, &pens{bin: bin}}, entry{two, &pens{bin: bin}}, entry{two, defaultPeers}, entry{two, tunedPeers})
+		records := playAll(t, entry{three, &pens{bin: bin}}, entry{&protected, &pens{bin: bin}}, entry{two, &pens{bin: bin}},
+			entry{two, defaultPeers}, entry{two, tunedPeers})
 		for i, r := range records {
 			t.Logf("%v, column %d: %v", f, i+1, r)
 			cells[i].add(r)
 		}
 	}
-	return fmt.Sprintf("| %v | %v | %v | %v | %v |\n", f, cells[0], cells[1], cells[2], cells[3])
+	return fmt.Sprintf("| %v | %v | %v | %v | %v | %v |\n", f, cells[0], cells[1], cells[2], cells[3], cells[4])
 }
 
 func tablePlan(s shape, f fault) *plan {

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -21,21 +22,45 @@ import (
 	"pen/test/lab"
 )
 
-const serverCount = 2
+const (
+	serverCount = 2
+	writePath   = "/write/%d/%d" // the user, and its rising number
+)
 
 func serverName(i int) string { return fmt.Sprintf("app%d", i+1) }
-func serverIP(i int) string   { return fmt.Sprintf("10.0.1.%d", 21+i) }
 
-// server is a web server on a machine of its own.
+func (p *plan) serverIP(i int) string {
+	if p.colocated {
+		return fmt.Sprintf("10.0.1.%d", 11+i)
+	}
+	return fmt.Sprintf("10.0.1.%d", 21+i)
+}
+
+// server is a web server, on a machine of its own or on a node.
 type server struct {
+	site    *site
 	port    port
 	host    lab.Host
+	web     *http.Server
 	running sync.RWMutex // locked while it is frozen
 }
 
 func newServer(s *site, i int) *server {
-	v := &server{port: port{serverName(i), "back"}}
-	v.host = s.addHost(v.port, serverIP(i))
+	v := &server{site: s, port: port{serverName(i), "back"}, web: &http.Server{}}
+	if s.colocated {
+		v.host = s.lab.Nodes[i].Host()
+	} else {
+		v.host = s.addHost(v.port, s.serverIP(i))
+	}
+	v.restart()
+	s.t.Cleanup(func() { v.web.Close() })
+	return v
+}
+
+// restart ends all connections, and listens anew.
+func (v *server) restart() {
+	s := v.site
+	v.web.Close()
 	var listener net.Listener
 	s.must(v.host.Do(func() (err error) {
 		config := net.ListenConfig{KeepAlive: -1}
@@ -44,15 +69,21 @@ func newServer(s *site, i int) *server {
 		return err
 	}))
 	web := &http.Server{Handler: v}
+	v.web = web
 	s.background.Go(func() { web.Serve(listener) })
-	s.t.Cleanup(func() { web.Close() })
-	return v
 }
 
-// ServeHTTP answers with the server's name, after the delay in the query.
+// ServeHTTP records a write, and answers with the server's name at the time in the query.
 func (v *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if delay, err := time.ParseDuration(r.URL.RawQuery); err == nil {
-		wait.Sleep(r.Context(), delay)
+	s, a := v.site, arrival{server: v.port.name}
+	if _, err := fmt.Sscanf(r.URL.Path, writePath, &a.user, &a.number); err == nil {
+		s.mu.Lock()
+		a.at = s.now()
+		s.record.arrivals = append(s.record.arrivals, a)
+		s.mu.Unlock()
+	}
+	if due, err := time.ParseDuration(r.URL.RawQuery); err == nil {
+		wait.Sleep(r.Context(), due-s.now())
 	}
 	v.running.RLock()
 	defer v.running.RUnlock()
@@ -62,16 +93,36 @@ func (v *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *site) startUsers(clients *sync.WaitGroup) {
 	for g, group := range s.groups {
 		for i := range group.users {
-			u := &user{group: g, addr: lab.ClientAddr(len(s.record.users)), connections: make([]connection, len(group.scripts))}
+			index, lag := len(s.record.users), time.Duration(i)*stagger
+			u := &user{index: index, group: g, addr: lab.ClientAddr(index), connections: make([]connection, len(group.scripts))}
 			s.record.users = append(s.record.users, u)
 			for k, script := range group.scripts {
 				clients.Go(func() {
-					c := &u.connections[k]
-					c.err = s.converse(u, c, script, time.Duration(i)*stagger)
-					c.to = s.now()
+					if u.connections[k] = s.connectOnce(u, script, lag); group.writes() {
+						s.reconnect(u, script, lag)
+					}
 				})
 			}
 		}
+	}
+}
+
+func (s *site) connectOnce(u *user, requests script, lag time.Duration) (c connection) {
+	c.err = s.converse(u, &c, requests, lag)
+	if c.to = s.now(); c.err != nil {
+		c.waits = append(c.waits, waiting{span: span{max(c.from, c.asked), c.to}, server: c.server})
+	}
+	return c
+}
+
+// reconnect sends the requests that are still to come after each error.
+func (s *site) reconnect(u *user, requests script, lag time.Duration) {
+	for u.connections[len(u.connections)-1].err != nil {
+		next := slices.IndexFunc(requests, func(r request) bool { return r.at > s.now()+250*time.Millisecond })
+		if next < 0 {
+			return
+		}
+		u.connections = append(u.connections, s.connectOnce(u, requests[next:], lag))
 	}
 }
 
@@ -86,7 +137,11 @@ func (s *site) converse(u *user, c *connection, requests script, lag time.Durati
 	defer conn.Close()
 	c.opened = s.now()
 	// At the end, probes tell a client that only waits whether its connection still exists.
-	defer time.AfterFunc(s.end-s.now(), func() {
+	probeIn := s.end - s.now()
+	if s.groups[u.group].name == busyWriter {
+		probeIn = 0
+	}
+	defer time.AfterFunc(probeIn, func() {
 		conn.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 100})
 	}).Stop()
 	reader := bufio.NewReader(conn)
@@ -123,10 +178,16 @@ func (s *site) ask(u *user, c *connection, w io.Writer, r *bufio.Reader, delay t
 		u.mu.Lock()
 		cookie := u.cookie
 		u.mu.Unlock()
-		server, cookie, err := get(w, r, delay, cookie)
+		target := "GET /"
+		if s.groups[u.group].writes() {
+			u.written++
+			target = "POST " + fmt.Sprintf(writePath, u.index, u.written)
+		}
+		server, cookie, err := send(w, r, fmt.Sprintf("%s?%dms", target, (c.asked+delay).Milliseconds()), cookie)
 		if err != nil {
 			return err
 		}
+		c.waits = append(c.waits, waiting{span{c.asked, s.now()}, c.asked + delay, c.server})
 		u.mu.Lock()
 		defer u.mu.Unlock()
 		c.server, u.cookie = server, cmp.Or(cookie, u.cookie)
@@ -137,9 +198,9 @@ func (s *site) ask(u *user, c *connection, w io.Writer, r *bufio.Reader, delay t
 	return exchange()
 }
 
-// get returns the name of the server that has answered, and the new cookie, if any.
-func get(w io.Writer, r *bufio.Reader, delay time.Duration, cookie string) (server, newCookie string, err error) {
-	if _, err := fmt.Fprintf(w, "GET /?%v HTTP/1.1\r\nHost: shop\r\nCookie: %s\r\n\r\n", delay, cookie); err != nil {
+// send returns the name of the server that has answered, and the new cookie, if any.
+func send(w io.Writer, r *bufio.Reader, target, cookie string) (server, newCookie string, err error) {
+	if _, err := fmt.Fprintf(w, "%s HTTP/1.1\r\nHost: shop\r\nCookie: %s\r\n\r\n", target, cookie); err != nil {
 		return "", "", err
 	}
 	response, err := http.ReadResponse(r, nil)
