@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/base/wait"
 	"pen/internal/node/drain"
 	"pen/internal/node/holder"
 	"pen/internal/node/records"
@@ -30,6 +31,7 @@ func (m *member) newDrainer(announcer holder.Announcer, managementPorts func() [
 		Limit:            func() time.Duration { return m.node.View().Global.TransferDrainTime() },
 		HeartbeatTimeout: func() time.Duration { return m.local.Load().Timing() },
 		ManagementPorts:  managementPorts,
+		Store:            m.storeOwnFindings,
 		ApplyMissed: func(ctx context.Context) error {
 			since, before := m.owner.LastLease()
 			m.proxy.ResetMissed(before, m.node.View())
@@ -44,6 +46,14 @@ func (m *member) newDrainer(announcer holder.Announcer, managementPorts func() [
 	m.records.Subscribe(records.Draining, d.Receiver())
 	m.records.Handle(records.Draining, d.Answer)
 	return d
+}
+
+// storeOwnFindings returns when the log has this node's verdicts and forced changes.
+func (m *member) storeOwnFindings(ctx context.Context) error {
+	if err := m.proxy.Flush(ctx); err != nil {
+		return err
+	}
+	return wait.Until(ctx, 5*time.Millisecond, func() bool { return m.node.Fallback.Forced() == 0 })
 }
 
 // leader returns the node that leads, or the zero ID.

@@ -41,6 +41,8 @@ type Config struct {
 	Applied func() uint64
 	// CloseBanned closes the connections of the clients that are banned by now.
 	CloseBanned func()
+	// Store puts into the log what only this node acts on so far: its verdicts and forced changes.
+	Store func(context.Context) error
 	// ApplyMissed ends the connections that this node would have ended, had it not been suspended. After
 	// an error it is not known which those are.
 	ApplyMissed func(context.Context) error

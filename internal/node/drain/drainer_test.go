@@ -62,6 +62,7 @@ type node struct {
 	exited    bool
 	suspended bool
 	applied   uint64
+	unstored  uint64 // what Store adds to applied
 	bansAsOf  uint64 // applied at the last CloseBanned
 }
 
@@ -79,6 +80,7 @@ func newWorldWith(t testing.TB, heartbeat time.Duration) *world {
 			Suspended:       func() bool { return locked(w, func() bool { return n.suspended }) },
 			Applied:         func() uint64 { return locked(w, func() uint64 { return n.applied }) },
 			CloseBanned:     func() { w.do(func() { n.bansAsOf = n.applied }) },
+			Store:           func(context.Context) error { w.do(func() { n.applied += n.unstored; n.unstored = 0 }); return nil },
 			ApplyMissed:     func(context.Context) error { return locked(w, func() error { return n.missed }) },
 			ManagementPorts: func() []uint16 { return []uint16{9100} },
 		})

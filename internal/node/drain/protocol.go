@@ -17,7 +17,7 @@ const (
 	prefixFlow   = "f" // followed by inet.Flow.Key; no value
 )
 
-// A request is one of four questions to another node. The empty one asks for a grant.
+// A request is one of five questions to another node. The empty one asks for a grant.
 type request struct {
 	// Check asks whether the node could forward packets to these endpoints.
 	Check []vip.Endpoint `json:"check,omitempty"`
@@ -26,6 +26,9 @@ type request struct {
 	// Rejoin asks the holder to forward the sender's list from now on. 1.4.0 takes it for the empty
 	// request, and so forwards nothing.
 	Rejoin bool `json:"rejoin,omitempty"`
+	// Store asks the holder for Config.Store, and for what it has applied then. 1.5.0 takes it for the
+	// empty request.
+	Store bool `json:"store,omitempty"`
 }
 
 // A move names the nodes whose connections a successor must forward.
@@ -76,6 +79,8 @@ func (d *Drainer) Answer(from cluster.ID, b []byte) ([]byte, error) {
 		err = d.forwarder.expect(*q.Expect)
 	case q.Rejoin:
 		err = d.forwarder.admit(from)
+	case q.Store:
+		r.Applied, err = d.store()
 	case q.Check != nil:
 		err = d.forwarder.check(q.Check)
 	default:

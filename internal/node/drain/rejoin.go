@@ -1,6 +1,7 @@
 package drain
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"pen/cluster"
 	"pen/internal/base/inet"
+	"pen/internal/base/wait"
 	"pen/vip"
 )
 
@@ -44,6 +46,9 @@ func (d *Drainer) rejoin(ctx context.Context, holder cluster.ID) (left int, err 
 		d.cfg.Diverter.RefuseNew()
 	}
 	d.cfg.Traffic.Rejoin()
+	if err := d.awaitState(ctx, holder); err != nil {
+		return 0, fmt.Errorf("get the state of %s: %w", d.cfg.name(holder), err)
+	}
 	if err := d.cfg.ApplyMissed(ctx); err != nil {
 		return 0, err
 	}
@@ -60,6 +65,29 @@ func (d *Drainer) rejoin(ctx context.Context, holder cluster.ID) (left int, err 
 		return 0, fmt.Errorf("%s: %w", d.cfg.name(holder), err)
 	}
 	return left, nil
+}
+
+// awaitState waits until this node knows what the holder does. The log is not enough: the survivor of a
+// pair could store nothing before this node returned.
+func (d *Drainer) awaitState(ctx context.Context, holder cluster.ID) error {
+	pause := d.cfg.grantTime() / 4
+	for {
+		r, err := d.cfg.ask(ctx, holder, request{Store: true})
+		if err == nil {
+			return wait.Until(ctx, pause/5, func() bool { return d.cfg.Applied() >= r.Applied })
+		}
+		if !wait.Sleep(ctx, pause) {
+			return err
+		}
+	}
+}
+
+// store is the holder's side of awaitState.
+func (d *Drainer) store() (applied uint64, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
+	defer cancel()
+	err = cmp.Or(d.cfg.Store(ctx), ctx.Err())
+	return d.cfg.Applied(), err
 }
 
 // ofProxy returns the sockets of the proxy's listeners and clients. Another program may be a database

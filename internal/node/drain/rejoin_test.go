@@ -51,3 +51,17 @@ func TestGrantWithoutForwardingRelaysNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestLateDrainWaitsForWhatTheHolderHadNotStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[0], w.nodes[1]
+		a.accept(client(1, 80))
+		w.do(func() { w.holder, b.unstored = b, 1 })
+		began := time.Now()
+		time.AfterFunc(time.Second, func() { w.do(func() { a.applied = 1 }) })
+		if drains := a.Drainer.Rejoin(t.Context()); !drains || time.Since(began) < time.Second {
+			t.Errorf("drains %t after %v, want a drain when the entry has arrived, after 1s", drains, time.Since(began))
+		}
+	})
+}
