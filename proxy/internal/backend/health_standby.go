@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"syscall"
 	"time"
 
@@ -119,13 +120,29 @@ func (s *Service) SetServedOnStandby(on bool) { s.servedOnStandby.Store(on) }
 
 // SetSuspended says whether this node keeps its connections although it does not serve. Call
 // Monitor.Update afterwards.
-func (s *Service) SetSuspended(on bool) { s.suspended.Store(on) }
+func (s *Service) SetSuspended(on bool) {
+	s.keepsRoles.Store(on && s.hasUnsavedRoles())
+	s.suspended.Store(on)
+}
+
+// hasUnsavedRoles reports whether only this node knows which server is the primary, as the survivor of a
+// pair may. By the state, the former primary would get in again and keep the new one out.
+func (s *Service) hasUnsavedRoles() bool {
+	cfg := s.config.Load()
+	return cfg != nil && cfg.Health.SinglePrimary && slices.ContainsFunc(cfg.slots, func(slot serverSlot) bool {
+		n := &slot.server.sync
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		return n.lacksDown(slot.server.downNow())
+	})
+}
 
 // judgesOnStandby reports whether s needs verdicts of its own while this node is not the serving one.
-// No connection may resume on a server for which `on_down reset` was due meanwhile. Other suspended
-// services do without: their checks would mostly find the fault that has cost the lease.
+// No connection may resume on a server for which `on_down reset` was due meanwhile, and see
+// hasUnsavedRoles. Other suspended services do without: their checks would mostly find the fault that
+// has cost the lease.
 func (s *Service) judgesOnStandby() bool {
-	return s.servedOnStandby.Load() || s.suspended.Load() && s.config.Load().OnDown == state.OnDownReset
+	return s.servedOnStandby.Load() || s.keepsRoles.Load() || s.suspended.Load() && s.config.Load().OnDown == state.OnDownReset
 }
 
 // serves reports whether this node checks the servers of s as the serving one does.

@@ -60,6 +60,7 @@ type Service struct {
 
 	servedOnStandby atomic.Bool
 	suspended       atomic.Bool
+	keepsRoles      atomic.Bool // it was suspended with hasUnsavedRoles
 
 	config   atomic.Pointer[serviceConfig]
 	affinity *affinity.Table
