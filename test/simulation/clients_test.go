@@ -35,6 +35,9 @@ func (s *site) carrier(m *machine, f inet.Flow) bool {
 	})
 }
 
+// flow returns a client's connection as its node sees it.
+func (c *socket) flow() inet.Flow { return inet.Flow{Local: c.remote, Remote: c.local} }
+
 // dialThrough connects a client, which is in another subnet, through a node. It returns nil if that fails.
 func (k *stack) dialThrough(m *machine, to netip.AddrPort) *socket {
 	if listener := m.tcp[to]; listener != nil && !m.noRoute {
@@ -119,7 +122,7 @@ func (s *site) openSessions() {
 func (c *session) works() bool {
 	s := c.site
 	if !c.datagrams {
-		return s.carrier(c.peer.machine, inet.Flow{Local: c.remote, Remote: c.local}) && exchange(c.peer, c.local, c.socket).IsValid()
+		return s.carrier(c.peer.machine, c.flow()) && exchange(c.peer, c.local, c.socket).IsValid()
 	}
 	return s.any(func(m *machine) bool {
 		return s.carrier(m, inet.Flow{Local: c.reply, Remote: streamServer, UDP: true}) && exchange(m.udp[c.reply], streamServer, c.socket).IsValid()

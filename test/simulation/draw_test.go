@@ -85,11 +85,14 @@ var (
 )
 
 // draw returns the script of a seed. Faults stay in place with an even seed, and end with an odd one.
+// Every fifth seed is about a database instead.
 func draw(seed uint64) script {
 	d := &drawing{Rand: rand.New(rand.NewPCG(seed, 0))}
 	d.features = drawFeatures(d.pick)
 	history := d.lastingFaults
-	if seed%2 == 1 {
+	if seed%5 == 0 {
+		history = d.databaseFaults
+	} else if seed%2 == 1 {
 		history = d.passingFaults
 	}
 	return slices.DeleteFunc(history(), func(line string) bool { return line == "" })

@@ -34,6 +34,10 @@ const (
 	keepsServer     invariant = "18 steady clients"
 	goesOn          invariant = "19 last holder"
 
+	staysEmpty invariant = "20 close and wait"
+	catchesUp  invariant = "21 returning holder"
+	onePrimary invariant = "22 one primary"
+
 	runs invariant = "unexpected exit"
 )
 
@@ -99,6 +103,9 @@ func (s *site) watchClients() {
 		progress.Add(1)
 		s.judgeHolding()
 		s.noteReasonsToMove()
+		if s.is("database") {
+			s.usePool()
+		}
 		if slices.ContainsFunc(s.entries(virtual[0]), func(m *machine) bool { return m.reachesServers() && !m.noRoute }) {
 			s.servedAt = time.Now()
 		}
@@ -136,6 +143,8 @@ func (s *site) rest() {
 	}
 	s.eventually(follows, deadline, s.wrongServer)
 	s.eventually(follows, deadline, s.wrongLocalServer)
+	s.eventually(onePrimary, deadline, s.wrongPrimary)
+	s.noteSuccessor()
 	s.judgeSessions()
 	if s.waitingUpgrade() != "" {
 		s.eventually(ordersEnd, s.deadline().Add(time.Minute), s.waitingUpgrade)

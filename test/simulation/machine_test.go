@@ -15,6 +15,7 @@ import (
 	"pen/internal/admin/control"
 	"pen/internal/admin/doctor"
 	"pen/internal/base/inet"
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/internal/daemon"
 	"pen/internal/host/program"
@@ -56,7 +57,8 @@ type process struct {
 	lastPass                     time.Time // of its tracked check
 	knowsHeld                    bool      // it has seen a holder with both addresses
 	notified                     string
-	stopping, upgrading, ordered bool // by SIGTERM, `upgrade` and `cluster takeover`
+	notices                      []notice.Notice // of its last reply
+	stopping, upgrading, ordered bool            // by SIGTERM, `upgrade` and `cluster takeover`
 
 	// When answers, mayReset, hasFlaw and hasRival were last true.
 	answeredAt, mayResetAt, flawAt, rivalAt time.Time
@@ -111,6 +113,10 @@ func (m *machine) writeFile() {
 	add(s.is("clients"), "service sticky; listen %d; weighted_roundrobin sticky; tracking %d", stickyPort, tracking/time.Second)
 	for n := range stickyServers {
 		add(s.is("clients"), "server %d address 10.1.8.%d port 80", n, n+1)
+	}
+	add(s.is("database"), "service database; listen %d; sticky off; health http /; health_interval 2; single_primary", databasePort)
+	for n := range s.databases {
+		add(s.is("database"), "server %d address %s port 80", n, databaseAddr(n))
 	}
 	content := s.ownFile(text.String())
 	if m.isClone() {
@@ -226,7 +232,9 @@ func (m *machine) ask(command string) (reply string, ok bool) {
 		return "it is restarting", false
 	}
 	defer m.site.limit(replies, m.name+" does not reply to "+command).Stop()
-	m.site.unlocked(func() { handle(context.Background(), control.Peer{UID: -1, Level: control.All}, command, &b) })
+	ctx, notices := notice.Collect(context.Background())
+	m.site.unlocked(func() { handle(ctx, control.Peer{UID: -1, Level: control.All}, command, &b) })
+	m.notices = notices.Take()
 	return strings.TrimSpace(b.String()), !strings.HasPrefix(b.String(), control.Refusal)
 }
 
@@ -234,6 +242,9 @@ func (m *machine) ask(command string) (reply string, ok bool) {
 func (m *machine) do(command string) (reply string, ok bool) {
 	reply, ok = m.ask(command)
 	m.site.trace("%s $ %s: %s", m, command, reply)
+	for _, n := range m.notices {
+		m.site.trace("%s", n)
+	}
 	return reply, ok
 }
 

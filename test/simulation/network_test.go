@@ -133,7 +133,8 @@ func (k *stack) reaches(to netip.Addr) bool {
 	case other != nil:
 		return !other.off && k.machine.wiredTo(other)
 	case serverNetwork.Contains(to):
-		return k.machine.reachesServers()
+		d := k.site.databaseAt(to)
+		return k.machine.reachesServers() && (d == nil || !d.away)
 	}
 	return true
 }
@@ -229,6 +230,8 @@ func (c *socket) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
 	case c.peer != nil:
 		c.peer.deliver(p)
 	case !c.reaches(to.Addr()):
+	case databaseNetwork.Contains(to.Addr()):
+		c.deliver(packet{from: to, data: []byte(s.serveDatabase(to, string(b)))})
 	case serverNetwork.Contains(to.Addr()):
 		c.deliver(packet{from: to, data: s.servers.reply(c, b)})
 	case m == nil:

@@ -49,6 +49,7 @@ type site struct {
 
 	memory
 	storedSite
+	databaseSite
 }
 
 func newSite(dir string, features []string) *site {

@@ -84,6 +84,14 @@ var steps = map[string]step{
 	"silence-ari":    ofSite(func(s *site) { s.ca.silent = "advice" }),
 	"repair-ca":      ofSite(func(s *site) { s.ca.failing, s.ca.silent = "", "" }),
 
+	"lose-primary":     ofSite(func(s *site) { s.databases[s.primary].away = true }),
+	"promote":          ofSite(promote),
+	"return-databases": ofSite(returnDatabases),
+	"demote":           ofSite(demote),
+	"close-primary":    command(closePrimary),
+	"take-out-primary": command(takeOutPrimary),
+	"ready-databases":  command(readyDatabases),
+
 	"transfer":    command(func(m *machine) { m.do("cluster transfer") }),
 	"transfer-to": command(func(m *machine) { m.do("cluster transfer " + m.name) }),
 	"drain":       command(func(m *machine) { setDrained(m, "drain", yes) }),
