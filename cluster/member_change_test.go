@@ -117,7 +117,7 @@ func FuzzMessage(f *testing.F) {
 	for _, m := range []message{
 		{ID: 1, Poll: &election.Poll{From: ident.ID{1}.String(), LastIndex: 7}},
 		{ID: 2, Released: &election.Release{Term: 3, Successor: ident.ID{2}.String(), Why: "transfer: drained"}},
-		{ID: 3, Report: &nodeReport{Applied: 1, Why: "witness", Leadership: &leadership{Term: 2, Reason: election.ChangeTimeout, Applied: 9, From: ident.ID{1}.String(), AgoMS: 5}, Holder: &holderStatusJSON{true, 5, 6, 7, "eth1", 1, 2, 8}}},
+		{ID: 3, Report: &nodeReport{Applied: 1, Why: "witness", Leadership: &leadership{Term: 2, Reason: election.ChangeTimeout, Applied: 9, From: ident.ID{1}.String(), AgoMS: 5}, Holder: &holderStatusJSON{true, 5, 6, 7, "eth1", 1, 2, 8, true}}},
 		{Forwarded: &forwardedRequest{To: "lb1"}},
 		{Forwarded: &forwardedRequest{Remove: true, To: ident.ID{1}.String(), By: "ann", Force: true}},
 		{Removed: &removal{By: "ann"}},
