@@ -58,7 +58,7 @@ upgrade() {
 	elif ! answer=$(bounded /usr/bin/pen --version 2>&1); then
 		say "the old program runs on: the new one does not start on this machine: $answer" \
 			"install the package again, or the one before"
-	elif ! report=$(bounded /usr/bin/pen --check -F $conf 2>&1); then
+	elif ! report=$(bounded env PEN_CHECK_AS_SERVICE=1 /usr/bin/pen --check -F $conf 2>&1); then
 		say "the old program runs on: the new one finds errors in $conf:" "$report" \
 			"when they are mended: penctl $socket upgrade"
 	elif answer=$(/usr/bin/penctl $socket upgrade 2>&1); then

@@ -97,9 +97,7 @@ func acmeLines(v *state.View) (all []settingLine) {
 func (c *checks) acme(s *state.Service) {
 	at := position{s.Name, "acme", 0}
 	switch n := len(c.View.ACMENames()); {
-	case s.TLS.ACME == "":
-	case s.Listen.Text == "":
-		c.warnf(at, "acme has no effect without listen: put the names into the service that listens")
+	case s.TLS.ACME == "" || s.Listen.Text == "":
 	case c.View.Global.ACME.Account == "":
 		c.errorf(at, "acme needs acme_account EMAIL, which accepts the terms of the CA")
 	case c.View.Global.ACME.DNS == state.DNSProvider{} && slices.ContainsFunc(s.ACMENames(), state.IsWildcard):

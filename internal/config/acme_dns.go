@@ -68,16 +68,7 @@ func checkDNSProvider(s *Statement) *Error {
 
 // acmeDNS reports the settings of dns-01 that do not fit together.
 func (c *checks) acmeDNS() {
-	a := c.View.Global.ACME
-	switch {
-	case a.DNS.Host != "" && a.DNSKeyFile == "":
+	if a := c.View.Global.ACME; a.DNS.Host != "" && a.DNSKeyFile == "" {
 		c.errorf(position{word: "acme_dns"}, "acme_dns rfc2136 needs acme_dns_key_file FILE")
-	case a.DNS.Host == "" && a.DNSKeyFile != "":
-		c.warnf(position{word: "acme_dns_key_file"}, "acme_dns_key_file has no effect without acme_dns rfc2136")
-	}
-	for _, o := range []state.Option{state.OptACMEDNSDomains, state.OptACMEDNSDelay} {
-		if a.DNS == (state.DNSProvider{}) && c.View.Global.Get(o) != new(state.Global).Get(o) {
-			c.warnf(position{word: o.String()}, "%v has no effect without acme_dns", o)
-		}
 	}
 }

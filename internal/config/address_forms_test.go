@@ -94,3 +94,8 @@ func TestSpecIsWrittenAsItIsRead(t *testing.T) {
 		}
 	}
 }
+
+func TestAListenAddressMayHaveBrackets(t *testing.T) {
+	got, want := plan(t, read(t, "listen [::]:443\nmetrics [::1]:9100")), plan(t, read(t, "listen :::443\nmetrics ::1:9100"))
+	equal(t, "settings", write(t, got.View, got.Local), write(t, want.View, want.Local))
+}

@@ -21,9 +21,11 @@ type Finding struct {
 	What     string `json:"what"`
 	Expected string `json:"expected,omitempty"`
 	Hint     string `json:"hint,omitempty"`
+
+	Idle bool `json:"-"` // it says that the line has no effect where it stands
 }
 
-// The severities. With an error pen does not start.
+// The severities. With an error pen does not start, but see Checker.Starting.
 const (
 	SeverityError   = "error"
 	SeverityWarning = "warning"
@@ -39,6 +41,9 @@ type Checker struct {
 	ResolveTimeout time.Duration // timeout for all DNS lookups together; 0: 12 seconds
 	// Machine returns the problems that depend on this machine; nil: not checked. It is called last.
 	Machine func(*Plan, Faults) []Problem
+	// Starting says that a start or an upgrade depends on the result. What only an edition refuses is
+	// then a warning: a node that stays down protects nobody.
+	Starting bool
 }
 
 // Faults are the parts of the settings in which errors were found. Checking such a part against the

@@ -17,7 +17,9 @@ type checks struct {
 	findings  Report
 	byPort    map[portKey][]*state.Service // those that listen
 
-	ineffective map[position]bool // settings that their service's engine ignores, see engine
+	entriesOf   map[string][]*state.Service // see setting.entries
+	ineffective map[position]bool           // idle settings, see idleLines
+	hasEdition  bool
 }
 
 // position identifies a setting. checks.positions maps it to the last statement that set it.
@@ -30,10 +32,7 @@ func positionsOf(statements []Statement, v *state.View) map[position]Pos {
 	all, seen := map[position]Pos{}, map[string]int{}
 	called := map[string]int{} // servers by service and name
 	for _, s := range statements {
-		p := position{service: s.Service, word: s.Keyword.Name}
-		if !s.Keyword.PerService {
-			p.service = ""
-		}
+		p := s.subject()
 		switch {
 		case p.word == "server" && len(s.Args) > 0:
 			p.index = s.Args[0].Int
@@ -47,15 +46,9 @@ func positionsOf(statements []Statement, v *state.View) map[position]Pos {
 					called[p.service+" "+s.Args[i+1].Text] = p.index
 				}
 			}
-		case p.word == "acl" && len(s.Args) > 0:
-			p = listPosition(s.Args[0].list())
-		case p.word == "route" && len(s.Args) > 0:
-			p.word += " " + s.pattern()
-		case p.word == "header" && len(s.Args) > 0:
-			p.word += " " + s.headerRule().Header()
-		case p.word == "discover" && len(s.Args) > 0:
-			p.word += " " + s.discoveryName()
-		case s.Keyword.Repeatable:
+		case s.Keyword.Name == "header":
+			all[position{p.service, "header", 0}] = s.Pos // for what is said of all its rules
+		case s.Keyword.Repeatable && p.word == s.Keyword.Name:
 			p.index = seen[p.word]
 			seen[p.word]++
 		}
@@ -72,12 +65,17 @@ func (c *checks) add(severity string, at position, what string, args ...any) {
 		return
 	}
 	pos := c.positions[at]
-	if at.service != "" && at.service != state.DefaultService {
-		what = "service " + at.service + ": " + what
-	}
 	c.findings = append(c.findings, Finding{
-		File: pos.File, Line: pos.Line, Column: pos.Column, Severity: severity, What: fmt.Sprintf(what, args...),
+		File: pos.File, Line: pos.Line, Column: pos.Column, Severity: severity, What: inService(at.service, fmt.Sprintf(what, args...)),
 	})
+}
+
+// inService begins a message with the service that it is about.
+func inService(service, what string) string {
+	if service == "" || service == state.DefaultService {
+		return what
+	}
+	return "service " + service + ": " + what
 }
 
 func (c *checks) errorf(at position, what string, args ...any) {
@@ -88,19 +86,10 @@ func (c *checks) warnf(at position, what string, args ...any) {
 	c.add(SeverityWarning, at, what, args...)
 }
 
-// noEffect warns about each of the options that is set although it has no effect without the
-// setting named by without.
-func (c *checks) noEffect(s *state.Service, without string, options ...state.Option) {
-	d := state.Defaults()
-	for _, o := range options {
-		if s.Get(o) != d.Get(o) {
-			c.warnf(position{s.Name, o.String(), 0}, "%v has no effect without %s", o, without)
-		}
-	}
-}
-
 func (c *checks) run(statements []Statement) {
-	c.byPort = servicesByPort(c.View)
+	c.byPort, c.entriesOf = servicesByPort(c.View), entriesByTarget(c.View)
+	c.ineffective, c.hasEdition = map[position]bool{}, editionOf(statements) != nil
+	idle := c.idleLines(statements)
 	if !c.Listening() && !c.onlyAddresses() && !c.broken {
 		what := "no listener: add `listen PORT`"
 		if c.Local.Clustered() { // the first leader seeds the cluster's settings
@@ -114,9 +103,11 @@ func (c *checks) run(statements []Statement) {
 	c.services()
 	c.acmeDNS()
 	c.control()
+	c.controlLoopback()
 	c.httpPort("metrics", c.Local.Metrics)
 	c.httpPort("web", c.Local.Web)
 	faults |= c.faultsIn(FaultyLogs, c.logs)
+	c.addIdle(idle)
 	c.duplicates(statements)
 	c.cutValues(statements)
 	for _, s := range statements {
@@ -167,26 +158,25 @@ func (c *checks) onlyAddresses() bool {
 
 // services runs the checks of each service, and those of the access lists.
 func (c *checks) services() {
-	c.ineffective = map[position]bool{}
 	for _, s := range c.View.Services {
 		c.renumberedSlots(s)
 		s = s.ByNumber()
-		c.engine(s)
+		c.required(s)
 		c.servers(s)
 		c.modes(s)
 		c.proxyHeader(s)
-		c.resolve(s)
 		c.tls(s)
 		c.serverTLS(s)
 		c.direct(s)
 		c.health(s)
 		c.clientLimits(s)
 		c.queue(s)
-		c.http(s)
+		c.clientFrom(s)
 		c.answers(s)
 		c.rules(s)
 		c.routes(s)
 		c.closedRoutes(s)
+		c.skippedRoutes(s)
 		c.transparent(s)
 		c.survive(s)
 		c.serveStandby(s)

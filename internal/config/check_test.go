@@ -66,7 +66,7 @@ func TestCheckFinds(t *testing.T) {
 		{"cluster shop\n", "error: no listener: add `listen PORT`; all nodes have the same file, also a witness, which opens none"},
 		{"listen 8080\n", "pen.conf:1:1: warning: no servers: clients will be closed"},
 		{goodConf + "service web\nlisten 127.0.0.1:8080\nserver 0 address 10.0.0.1 port 80\n", "pen.conf:4:1: error: service web: 127.0.0.1:8080 is already used by service default"},
-		{goodConf + "service web\nserver 0 address 10.0.0.1 port 80\n", "warning: service web: servers but no listener"},
+		{goodConf + "service web\nserver 0 address 10.0.0.1 port 80\n", "pen.conf:4:1: warning: service web: server has no effect without listen or a route to this service"},
 		{goodConf + "weight\n", "pen.conf:3:1: warning: weight is on and no server has a weight: none will be chosen"},
 		{goodConf + "server 0 weight 1\nweight\nprio\n", "pen.conf:4:1: warning: weight has no effect while prio is on"},
 		{goodConf + "hash\nprio\n", "pen.conf:3:1: warning: hash has no effect while weight or prio is on"},
@@ -117,6 +117,17 @@ func TestCheckFinds(t *testing.T) {
 		}
 		if r.OK() == strings.Contains(c.want, "error:") {
 			t.Errorf("%q: OK is %v", c.conf, r.OK())
+		}
+	}
+}
+
+func TestAControlACLWithoutLoopbackIsReported(t *testing.T) {
+	for more, want := range map[string]int{
+		"": 1, "web 8081\n": 1, "metrics *:9100\n": 1, "metrics 10.0.0.9:9100\n": 0, "web 8081\nacl admin permit 127.0.0.0/8\n": 0, "acl admin deny 127.0.0.1\n": 0,
+	} {
+		r := checked(t, goodConf+"acl admin permit 10.0.0.5\ncontrol_acl admin\n"+more)
+		if len(r) != want || !r.OK() || want > 0 && !strings.HasSuffix(r[0].What, "add `acl admin permit 127.0.0.1`") {
+			t.Errorf("%q: got %v, want %d warnings", more, r, want)
 		}
 	}
 }

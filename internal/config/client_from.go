@@ -15,16 +15,10 @@ func (c *checks) clientFrom(s *state.Service) {
 	permits := func(e state.ACLEntry) bool { return e.Permit }
 	permitsAll := func(e state.ACLEntry) bool { return e.Permit && e.Mask.IsUnspecified() }
 	switch entries := entriesOf(c.View, from.Proxies); {
-	case from.Header == "" || c.broken:
-	case s.Listen.Text == "":
-		c.noEffect(s, "listen: the service that listens finds the client for all its routes", state.OptClientFrom)
-	case !c.getsRequests(s):
-		c.errorf(at, "client_from needs http; without it, use proxy_in")
+	case from.Header == "" || c.broken || s.Listen.Text == "" || !s.HTTP.Heads:
 	case !slices.ContainsFunc(entries, permits):
 		c.errorf(at, "client_from needs an access list with a permit entry: acl %v permit ADDRESS", from.Proxies)
 	case slices.ContainsFunc(entries, permitsAll):
 		c.warnf(at, "access list %v permits every address, so a client can claim any address in %s", from.Proxies, from.Header)
-	case s.Listen.Path() != "" && s.ProxyIn.None():
-		c.warnf(at, "client_from has no effect on a Unix socket, whose peers match no entry of an access list")
 	}
 }

@@ -16,30 +16,19 @@ var clientLimitKeywords = []Keyword{
 	withNoList(state.OptClientExempt, state.OptClientExemptList, notOriginal(listKeyword(state.OptClientExempt, state.OptClientExemptList, "access list of clients that are exempt from the limits per client"))),
 }
 
-// clientLimits warns about limits without effect, and about exemption lists that exempt every
-// client.
+// clientLimits warns about a limit that limits nothing, and about an exemption list that exempts
+// every client.
 func (c *checks) clientLimits(s *state.Service) {
-	l, d := &s.ClientLimits, state.Defaults()
+	l := &s.ClientLimits
 	exempt := position{s.Name, "client_exempt_acl", 0}
 	limited := l.Any() || l.Requests.N > 0
-	if l.Requests.N > 0 && !c.getsRequests(s) {
-		c.errorf(position{s.Name, "request_rate", 0}, "request_rate needs http; without it, use client_rate")
-	}
 	if !l.Exempt.None() {
 		c.listExists(exempt, "client_exempt_acl", l.Exempt, "be without limits")
 		if list := c.View.List(l.Exempt); list != nil && len(list.Entries) == 0 && limited {
 			c.warnf(exempt, "access list %v is empty, so it permits everybody, and nobody has limits", l.Exempt)
 		}
 	}
-	switch {
-	case !limited:
-		for _, o := range []state.Option{state.OptClientPrefix, state.OptClientExempt, state.OptClientExemptList} {
-			if s.Get(o) != d.Get(o) {
-				c.warnf(position{s.Name, o.String(), 0}, "%v has no effect without client_conn_max and client_rate", o)
-				return
-			}
-		}
-	case c.hasConnMax(s) && l.ConnMax >= s.ConnMax:
+	if limited && c.hasConnMax(s) && l.ConnMax >= s.ConnMax {
 		c.warnf(position{s.Name, "client_conn_max", 0}, "client_conn_max %d: one client can take all %d connections of the service", l.ConnMax, s.ConnMax)
 	}
 }

@@ -80,18 +80,8 @@ func TestClientLimitWarnings(t *testing.T) {
 		"server 0 max 10\nqueue 500\nconn_max 500":                    "each queued client also uses one of the 500 slots of conn_max",
 		"server 0 max 10\nqueue 5":                                    "",
 	} {
-		got := ""
-		plan := planned(t, "listen 80\nserver 0 address 10.0.0.1 port 80\n"+text+"\n")
-		c := &checks{Plan: plan, positions: map[position]Pos{}, ineffective: map[position]bool{}}
-		for _, s := range plan.View.Services {
-			c.engine(s)
-			c.clientLimits(s)
-			c.clientFrom(s)
-			c.queue(s)
-		}
-		for _, f := range c.findings {
-			got += f.What + "\n"
-		}
+		all, _ := findingsOf(t, Checker{}, "listen 80\nserver 0 address 10.0.0.1 port 80\n"+text)
+		got := strings.Join(all, "\n")
 		if want == "" && got != "" || !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}

@@ -20,7 +20,6 @@ func (c *checks) cluster() {
 	c.announce()
 	c.anycast()
 	c.tracks()
-	c.runAs()
 	if len(l.Peers) > 0 {
 		c.peers()
 	}

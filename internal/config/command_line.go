@@ -252,14 +252,21 @@ func (a *arguments) command(text string) {
 	}
 }
 
-// checkCommand warns of what the control port would refuse.
+// checkCommand warns of what the control port would refuse, or read differently.
 func (a *arguments) checkCommand(text string, s *Statement) {
 	if !s.No && s.Keyword.reply != nil && len(s.Args) == s.Keyword.subjectArgs {
 		return // a query
 	}
 	_, words := commandWords(text)
-	if _, reply := parseNotOriginal(text, words, InArgs, s.Service); reply != nil {
+	strict, reply := parseNotOriginal(text, words, InArgs, s.Service)
+	if reply != nil {
 		a.Warnings = append(a.Warnings, &Error{Pos: s.Pos, What: strings.TrimPrefix(reply.Log, errorMark)})
+		return
+	}
+	for i, v := range s.Args[:min(len(s.Args), len(strict.Args))] {
+		if meant := strict.Args[i].Int; meant != v.Int && durationWithUnit(v.Text) > 0 { // the original ignores the unit
+			a.Warnings = append(a.Warnings, &Error{Pos: s.Pos, What: fmt.Sprintf("%q counts as %d", v.Text, v.Int), Hint: fmt.Sprint(meant)})
+		}
 	}
 }
 

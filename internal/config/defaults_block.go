@@ -8,10 +8,25 @@ type serviceDefaults struct {
 	open  bool // the lines that follow belong to it
 	lines []Statement
 	begun map[string]bool // services that already got the defaults, or had earlier lines
+
+	head Statement // the line `defaults`
+	used bool      // a service has got the lines
 }
 
 // begin starts a block, replacing the previous one.
-func (d *serviceDefaults) begin() { d.open, d.lines = true, nil }
+func (d *serviceDefaults) begin(head Statement) {
+	d.open, d.lines, d.head, d.used = true, nil, head, false
+}
+
+// unused is for the end of a block's reach. If no service has got its lines, it returns a statement
+// that has them, for the checks.
+func (d *serviceDefaults) unused() []Statement {
+	if d.used || len(d.lines) == 0 {
+		return nil
+	}
+	d.head.unusedDefaults = d.lines
+	return []Statement{d.head}
+}
 
 // add adds a line to the block, or returns why it is not allowed there.
 func (d *serviceDefaults) add(s *Statement) *Error {
@@ -46,6 +61,7 @@ func (d *serviceDefaults) beginService(name string) []Statement {
 	if !d.mention(name) {
 		return nil
 	}
+	d.used = true
 	all := make([]Statement, len(d.lines))
 	for i, s := range d.lines {
 		s.Service, s.inherited = name, true

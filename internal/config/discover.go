@@ -131,9 +131,6 @@ func setDiscoveryKey(d *state.Discovery, key, value string) (want string) {
 // discoveries reports slots that have two owners.
 func (c *checks) discoveries(s *state.Service) {
 	all, servers := s.Discoveries.Sorted(), s.Configured().Servers
-	if len(all) == 0 {
-		c.noEffect(s, "discover", state.OptDiscoverKeep)
-	}
 	for i, d := range all {
 		at := position{s.Name, "discover " + d.Name, 0}
 		if j := slices.IndexFunc(all[:i], func(other state.Discovery) bool { return other.Has(d.First) }); j >= 0 {

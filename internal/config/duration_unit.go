@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// checkUnit refuses a time that is written with a unit, such as 5m, and names the number to write
-// instead. Minutes, which nobody expects, are converted in v. It reports whether v may be parsed further.
-func (r *parser) checkUnit(what string, a Arg, v *Value) bool {
+// convertUnit replaces a time that is written with a unit, such as 5m, by the plain number that the
+// argument takes. It reports whether v may be parsed further.
+func (r *parser) convertUnit(what string, a Arg, v *Value) bool {
 	unit, units := time.Second, "seconds"
 	switch {
 	case a.Name == "MINUTES":
@@ -31,11 +31,9 @@ func (r *parser) checkUnit(what string, a Arg, v *Value) bool {
 		r.fail(v.Column, what+" is in whole "+units, a.want(), "")
 	case n < int64(a.Min) || n > int64(a.Max):
 		r.fail(v.Column, what+" is in "+units, a.want(), "")
-	case unit == time.Minute:
-		v.Text = strconv.FormatInt(n, 10)
-		return true
 	default:
-		r.fail(v.Column, what+" is in "+units+": write "+strconv.FormatFloat(float64(d)/float64(unit), 'f', -1, 64), "", "")
+		v.Text, r.newForm = strconv.FormatFloat(float64(d)/float64(unit), 'f', -1, 64), true
+		return true
 	}
 	return false
 }

@@ -5,23 +5,38 @@ import (
 	"testing"
 )
 
-func TestDurationWithUnit(t *testing.T) {
+func TestTimesMayHaveUnits(t *testing.T) {
+	t.Parallel()
+	for line, plain := range map[string]string{
+		"idle_timeout 5m":       "idle_timeout 300",
+		"idle_timeout 5MIN":     "idle_timeout 300",
+		"tracking 2d":           "tracking 172800",
+		"tracking 1h30m":        "tracking 5400",
+		"tracking 1m30s":        "tracking 90",
+		"tracking 1.5h":         "tracking 5400",
+		"health_timeout 500ms":  "health_timeout 0.5",
+		"server 0 blacklist 1h": "server 0 blacklist 3600",
+		"preempt 2m":            "preempt 120",
+	} {
+		got, want := plan(t, read(t, line)), plan(t, read(t, plain))
+		equal(t, line, ops(got.Ops)+write(t, got.View, got.Local), ops(want.Ops)+write(t, want.View, want.Local))
+	}
+	s, reply := ParseControl("idle_timeout 5m")
+	if reply != nil || s.Args[0].Int != 300 {
+		t.Errorf("as a command: got %+v, %+v", s, reply)
+	}
+}
+
+func TestTimesThatDoNotFit(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
-		"idle_timeout 5m":       "idle_timeout is in seconds: write 300",
-		"idle_timeout 5MIN":     "idle_timeout is in seconds: write 300",
-		"tracking 2d":           "tracking is in seconds: write 172800",
-		"tracking 1h30m":        "tracking is in seconds: write 5400",
-		"tracking 1m30s":        "tracking is in seconds: write 90",
-		"health_timeout 500ms":  "health_timeout is in seconds: write 0.5",
-		"server 0 blacklist 1h": "blacklist is in seconds: write 3600",
-		"ban 192.0.2.1 90s":     "ban is in whole minutes",
-		"ban 192.0.2.1 366d":    "ban is in minutes, expected",
-		"idle_timeout 500ms":    "idle_timeout is in whole seconds, expected a number",
-		"slow_start 9999h":      "slow_start is in seconds, expected a number from 1 to",
-		"tracking 2000000000d":  `"2000000000d" for tracking`,
-		"tracking min":          `"min" for tracking`,
-		"conn_max 5m":           `"5m" for conn_max`,
+		"ban 192.0.2.1 90s":    "ban is in whole minutes",
+		"ban 192.0.2.1 366d":   "ban is in minutes, expected",
+		"idle_timeout 500ms":   "idle_timeout is in whole seconds, expected a number",
+		"slow_start 9999h":     "slow_start is in seconds, expected a number from 1 to",
+		"tracking 2000000000d": `"2000000000d" for tracking`,
+		"tracking min":         `"min" for tracking`,
+		"conn_max 5m":          `"5m" for conn_max`,
 	} {
 		r := newParser(InControl)
 		r.line(line)

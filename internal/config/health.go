@@ -44,11 +44,11 @@ var healthKeywords = []Keyword{
 	notOriginal(onOff(state.OptSinglePrimary, "expect only one server at a time to pass the health check")),
 }
 
-// PatientOnDownAfter is the on_down_after of new files, unless AsksForPrimary: the clients of a dead
-// primary are better off at its successor.
+// PatientOnDownAfter is the on_down_after of an imported file, unless AsksForPrimary.
 const PatientOnDownAfter = "30"
 
-// AsksForPrimary reports whether a service's health settings lead its clients to a primary.
+// AsksForPrimary reports whether a service's health settings lead its clients to a primary. The
+// clients of a dead primary are better off at its successor, so they should not wait for it.
 func AsksForPrimary(h state.Health) bool {
 	check, err := health.ParseText(h.Check)
 	return err == nil && !check.None() && (h.SinglePrimary || check.AsksForPrimary())
@@ -90,16 +90,25 @@ func inSeconds(milliseconds int) string {
 	return strconv.FormatFloat(float64(milliseconds)/1000, 'f', -1, 64)
 }
 
-// health finds checks that can not succeed, and what has no effect.
-func (c *checks) health(s *state.Service) {
-	if s.OnDown == state.OnDownKeep {
-		c.noEffect(s, "on_down close or reset", state.OptOnDownAfter)
+// checkOf returns the health check of a service; nil if it has none.
+func checkOf(s *state.Service) *health.Check {
+	check, err := health.ParseText(s.Health.Check)
+	if s.Health.Check == "" || err != nil || check.None() {
+		return nil
 	}
-	h := s.Health
-	check, err := health.ParseText(h.Check)
-	if h.Check == "" || err != nil || check.None() {
-		c.noEffect(s, "health", state.OptHealthInterval, state.OptHealthTimeout, state.OptHealthRise, state.OptHealthFall, state.OptHealthPort, state.OptHealthHost, state.OptHealthAllDown,
-			state.OptHealthUser, state.OptHealthPasswordFile, state.OptHealthDatabase, state.OptHealthFastInterval, state.OptSinglePrimary)
+	return check
+}
+
+// checkName returns the kind of a service's health check.
+func checkName(s *state.Service) string {
+	name, _, _ := strings.Cut(s.Health.Check, " ")
+	return name
+}
+
+// health finds checks that can not succeed, and what counts on a check that is not there.
+func (c *checks) health(s *state.Service) {
+	h, check := s.Health, checkOf(s)
+	if check == nil {
 		if i := slices.IndexFunc(s.Servers, hasHealthPort); i >= 0 {
 			c.warnf(position{s.Name, "server", i}, "health_port of a server has no effect without health")
 		}
@@ -108,8 +117,7 @@ func (c *checks) health(s *state.Service) {
 		}
 		return
 	}
-	at := position{s.Name, "health", 0}
-	name, _, _ := strings.Cut(h.Check, " ")
+	at, name := position{s.Name, "health", 0}, checkName(s)
 	switch udp := s.Protocol == state.UDP; {
 	case check.Program() != "" || allHaveHealthPort(s):
 	case udp && check.Network(udp) != "udp":
@@ -119,18 +127,6 @@ func (c *checks) health(s *state.Service) {
 	}
 	if name == "tcp" && h.Port == 0 && (usesPort(s, 3306) || usesPort(s, 33060)) {
 		c.warnf(at, "MySQL counts connections that end before a login, and then blocks this node's address, which is that of all clients: use health mysql")
-	}
-	if h.Host != "" && !slices.Contains([]string{"http", "https", "tls"}, name) {
-		c.warnf(position{s.Name, "health_host", 0}, "health_host has no effect on health %s", name)
-	}
-	if name != "postgres" {
-		c.noEffect(s, "health postgres", state.OptHealthDatabase)
-	}
-	switch {
-	case !check.LogsIn():
-		c.noEffect(s, "health mysql, postgres or redis", state.OptHealthUser, state.OptHealthPasswordFile)
-	case name == "redis" && h.PasswordFile == "":
-		c.noEffect(s, "health_password_file", state.OptHealthUser)
 	}
 }
 

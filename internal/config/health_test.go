@@ -54,7 +54,7 @@ func TestHealthMistakes(t *testing.T) {
 		"health http / 20":           "is neither a status",
 		"health exec look":           "is not the absolute path of a program",
 		"health_interval 0":          `"0" for health_interval, expected seconds from 0.05 to 86400`,
-		"health_interval 5m":         `health_interval is in seconds: write 300`,
+		"health_interval 5d":         `health_interval is in seconds, expected seconds from 0.05`,
 		"health_interval 1e3":        `"1e3" for health_interval`,
 		"health_timeout 1.2.3":       `"1.2.3" for health_timeout`,
 		"health_rise 0":              `"0" for health_rise`,
@@ -119,25 +119,17 @@ func TestHealthWarnings(t *testing.T) {
 		"health redis\nhealth_host a":                         "health_host has no effect on health redis",
 		"on_down reset":                                       "on_down reset acts like on_down close without health",
 		"health http /\nhealth_user lb":                       "health_user has no effect without health mysql, postgres or redis",
-		"health mysql\nhealth_database app":                   "health_database has no effect without health postgres",
+		"health mysql\nhealth_database app":                   "health_database has no effect on health mysql",
 		"health postgres\nhealth_database app":                "",
 		"health redis\nhealth_user lb":                        "health_user has no effect without health_password_file",
 		"health redis primary\nhealth_user lb\nhealth_password_file /pw\non_down reset": "",
 		"protocol udp\nhealth dns shop.example":                                         "",
 		"protocol udp\nhealth http /\nhealth_port 80":                                   "",
-		"server 0 address 10.0.0.1 port 3306\nhealth mysql":                             "",
+		"no server 0\nserver 0 address 10.0.0.1 port 3306\nhealth mysql":                "",
 		"health https /\nhealth_host shop.example\nhealth_interval 0.5":                 "",
 	} {
-		got := ""
-		plan := planned(t, "listen 80\nserver 0 address 10.0.0.1 port 80\n"+text+"\n")
-		c := &checks{Plan: plan, positions: map[position]Pos{}, ineffective: map[position]bool{}}
-		for _, s := range plan.View.Services {
-			c.engine(s)
-			c.health(s)
-		}
-		for _, f := range c.findings {
-			got += f.What + "\n"
-		}
+		all, _ := findingsOf(t, Checker{}, "listen 80\nserver 0 address 10.0.0.1 port 80\n"+text)
+		got := strings.Join(all, "\n")
 		if want == "" && got != "" || !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}

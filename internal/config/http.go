@@ -24,11 +24,3 @@ var httpKeywords = []Keyword{
 }
 
 var forwardings = state.OptForwarded.Words()
-
-// http warns about HTTP settings without effect.
-func (c *checks) http(s *state.Service) {
-	c.clientFrom(s)
-	if !s.HTTP.Heads {
-		c.noEffect(s, "http", state.OptForwarded)
-	}
-}

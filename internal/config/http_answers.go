@@ -68,23 +68,7 @@ func redirectText(h *state.HTTP) string {
 // answers reports responses that no client could get.
 func (c *checks) answers(s *state.Service) {
 	c.maintenance(s)
-	redirect := position{s.Name, "redirect", 0}
-	switch respond := (position{s.Name, "respond", 0}); {
-	case s.HTTP.Respond != 0 && s.HTTP.RedirectTo.URL != "":
-		c.errorf(respond, "respond and redirect to both answer every request: keep one")
-	case c.getsRequests(s):
-	case s.HTTP.Respond != 0:
-		c.errorf(respond, "respond needs http")
-	case s.HTTP.RedirectTo.URL != "":
-		c.errorf(redirect, "redirect needs http")
-	}
-	switch {
-	case s.Listen.Text == "":
-		c.noEffect(s, "listen: the service that listens answers challenges", state.OptACMEDir)
-	case !s.HTTP.Heads:
-		c.noEffect(s, "http", state.OptErrorPage, state.OptACMEDir, state.OptHTTPReuse, state.OptHTTPLog)
-		if s.HTTP.RedirectPort != 0 {
-			c.errorf(redirect, "redirect needs http")
-		}
+	if s.HTTP.Respond != 0 && s.HTTP.RedirectTo.URL != "" {
+		c.errorf(position{s.Name, "respond", 0}, "respond and redirect to both answer every request: keep one")
 	}
 }

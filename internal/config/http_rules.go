@@ -115,45 +115,18 @@ func headerLines(s *state.Service) (all []string) {
 	return all
 }
 
-// rules reports rules that no request would meet, and values that are probably mistyped.
+// rules reports values that are probably mistyped.
 func (c *checks) rules(s *state.Service) {
-	unparsed := !c.getsRequests(s)
-	if unparsed {
-		c.noEffect(s, "http", state.OptCookie, state.OptResponseTimeout)
-	}
-	if s.HTTP.Cookie == "" {
-		c.noEffect(s, "cookie", state.OptCookieAttributes)
-	}
 	if body := s.HTTP.RespondBody; len(body) > 1 && (body[0] == '"' || body[0] == '\'') && body[len(body)-1] == body[0] {
 		c.warnf(position{s.Name, "respond", 0}, "respond: the quotes are sent as part of the body")
 	}
 	for _, rule := range s.Headers {
 		at := position{s.Name, "header " + rule.Header(), 0}
-		switch inside := strings.Trim(rule.Value, `"`); {
-		case unparsed: // an error, since a rule may be all that keeps a forged header from a server
-			c.errorf(at, "header needs http")
-			return
-		case rule.Value == `"`+inside+`"` && !strings.Contains(inside, `"`) && strings.ContainsAny(inside, " =$"):
+		if inside := strings.Trim(rule.Value, `"`); rule.Value == `"`+inside+`"` && !strings.Contains(inside, `"`) && strings.ContainsAny(inside, " =$") {
 			c.warnf(at, "header %s: the quotes are sent as part of the value", rule.Name)
 		}
 	}
 	c.sharedCookies(s)
-}
-
-// getsRequests reports whether the clients of s are parsed as HTTP. That depends on the service that
-// listens, so it is assumed of a service that nothing leads to yet.
-func (c *checks) getsRequests(s *state.Service) bool {
-	if s.Listen.Text != "" {
-		return s.HTTP.Heads && connects(s)
-	}
-	for _, from := range c.View.Services {
-		for _, route := range from.Routes {
-			if route.To == s.Name && from.Listen.Text != "" && !from.HTTP.Heads {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // sharedCookies warns about two services under one host name that would overwrite each other's
@@ -184,11 +157,4 @@ func (c *checks) sharedCookies(entry *state.Service) {
 func shareCookie(a, b *state.Service) bool {
 	unnamed := func(v state.Server) bool { return v.Usable() && v.Name == "" }
 	return a.SharesCookie(b) && !slices.ContainsFunc(slices.Concat(a.Servers, b.Servers), unnamed)
-}
-
-// SetsHeader reports whether an option has a rule for the same header as rule.
-func (c *CommandLine) SetsHeader(rule state.HeaderRule) bool {
-	return slices.ContainsFunc(c.Statements, func(s Statement) bool {
-		return s.Keyword.Name == "header" && len(s.Args) > 0 && s.headerRule().Header() == rule.Header()
-	})
 }

@@ -116,6 +116,7 @@ var trafficKeywords = []Keyword{
 
 // serverKeywords are about services and their servers.
 var serverKeywords = []Keyword{
+	editionKeyword,
 	defaultsKeyword,
 	{
 		Name: "service", Kind: KindReplicated, Negatable: true, NotOriginal: true,

@@ -58,6 +58,18 @@ func parseListen(text string) (listenSpec, error) {
 	return l, nil
 }
 
+// withoutBrackets returns ADDRESS:PORT for [ADDRESS]:PORT. The settings have only the first form,
+// which every version reads.
+func withoutBrackets(text string) string {
+	host, port, found := strings.Cut(text, "]:")
+	if inside, ok := strings.CutPrefix(host, "["); found && ok {
+		if a, err := netip.ParseAddr(inside); err == nil && a.Is6() {
+			return inside + ":" + port
+		}
+	}
+	return text
+}
+
 // checkPort validates a [HOST:]PORT.
 func checkPort(text string) error {
 	l, err := parseListen(text)
@@ -80,7 +92,7 @@ func checkListenHost(host string) error {
 		return nil
 	}
 	if host == "" || checkHost(host) != nil {
-		if strings.HasPrefix(host, "[") {
+		if withoutBrackets(host+":") != host+":" { // only the original's options come here with them
 			return fmt.Errorf("can't convert address %s: an IPv6 listen address has no brackets", host)
 		}
 		return fmt.Errorf("can't convert address %q", host)
@@ -110,13 +122,9 @@ func (e *environment) listen(text string) (state.Listen, error) {
 
 // listeners checks the listen addresses, mainly for conflicts between services.
 func (c *checks) listeners() {
-	routed := c.View.RoutedTo()
 	for i, s := range c.View.Services {
 		at := position{s.Name, "listen", 0}
 		if s.Listen.Text == "" {
-			if s.HasServers() && c.Listening() && !routed[s.Name] {
-				c.warnf(at, "servers but no listener")
-			}
 			continue
 		}
 		for _, other := range c.View.Services[:i] {

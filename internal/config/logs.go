@@ -88,9 +88,4 @@ func (c *checks) logs() {
 	if c.Local.Log != "" && c.Local.Log == c.Local.AccessLog {
 		c.errorf(position{word: "access_log"}, "access_log and log cannot share %s: their lines would be mixed", c.Local.Log)
 	}
-	if c.Local.AccessLog == "" {
-		for _, s := range c.View.Services {
-			c.noEffect(s, "access_log", state.OptHTTPLog)
-		}
-	}
 }

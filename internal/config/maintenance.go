@@ -23,11 +23,8 @@ var maintenanceKeyword = Keyword{
 
 // maintenance reports a maintenance that would keep no client out.
 func (c *checks) maintenance(s *state.Service) {
-	switch at, m := (position{s.Name, "maintenance", 0}), s.HTTP.Maintenance; {
-	case !m.On:
-	case !c.getsRequests(s):
-		c.errorf(at, "maintenance needs http; without it, set the servers to state maint")
-	case !m.Except.None() && len(entriesOf(c.View, m.Except)) == 0 && !c.broken:
+	at, m := position{s.Name, "maintenance", 0}, s.HTTP.Maintenance
+	if m.On && !m.Except.None() && len(entriesOf(c.View, m.Except)) == 0 && !c.broken {
 		c.errorf(at, "maintenance except %v needs an access list with entries: acl %[1]v permit ADDRESS", m.Except)
 	}
 }

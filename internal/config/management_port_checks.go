@@ -66,6 +66,26 @@ func (c *checks) ownPort(word, text string) {
 	}
 }
 
+// controlLoopback warns of a control_acl that has forgotten this machine, and with it the end of an ssh
+// tunnel. The ports may be in the node's other file, so it is silent only if none that it sees is on
+// loopback.
+func (c *checks) controlLoopback() {
+	loopback, list := netip.AddrFrom4([4]byte{127, 0, 0, 1}), c.View.Global.ControlACL
+	entries := entriesOf(c.View, list)
+	if len(entries) == 0 || !entries[len(entries)-1].Permit || c.View.Permits(list, loopback, func(netip.Addr) string { return "" }) {
+		return
+	}
+	var bound []netip.Addr
+	for _, text := range []string{c.Local.Control, c.Local.Metrics, c.Local.Web} {
+		if l, ok := ownAddress(text); ok && l.Path() == "" {
+			bound = append(bound, l.Addr.Addr())
+		}
+	}
+	if len(bound) == 0 || slices.ContainsFunc(bound, func(a netip.Addr) bool { return covers(a, loopback) }) {
+		c.warnf(position{word: "control_acl"}, "control_acl %v denies 127.0.0.1, and so this machine and ssh tunnels to it: add `acl %[1]v permit 127.0.0.1`", list)
+	}
+}
+
 // ownAddress parses the address of the control, metrics or web port, if that is possible without
 // DNS. A bare port is on loopback.
 func ownAddress(text string) (state.Listen, bool) {

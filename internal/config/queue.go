@@ -1,6 +1,10 @@
 package config
 
-import "pen/state"
+import (
+	"slices"
+
+	"pen/state"
+)
 
 // queueKeywords are for clients that come while all servers have as many as they may.
 var queueKeywords = []Keyword{
@@ -8,24 +12,19 @@ var queueKeywords = []Keyword{
 	milliseconds(state.OptQueueTimeout, "how long a client waits in the queue; fractions are allowed"),
 }
 
-// queue warns about queue settings without effect.
-func (c *checks) queue(s *state.Service) {
-	at := position{s.Name, "queue", 0}
-	full := false
-	for i := range s.Servers {
-		full = full || s.Servers[i].Soft > 0
-	}
+// hasServerLimit reports whether a server of s can be full.
+func hasServerLimit(s *state.Service) bool {
 	for _, d := range s.Discoveries {
-		full = full || d.Soft > 0
-	}
-	switch {
-	case s.Queue.Places == 0:
-		if s.Queue != state.Defaults().Queue {
-			c.warnf(position{s.Name, "queue_timeout", 0}, "queue_timeout has no effect without queue")
+		if d.Soft > 0 {
+			return true
 		}
-	case !full:
-		c.warnf(at, "queue has no effect: no server has a max, so none is ever full")
-	case c.hasConnMax(s) && s.Queue.Places >= s.ConnMax:
-		c.warnf(at, "queue %d: each queued client also uses one of the %d slots of conn_max", s.Queue.Places, s.ConnMax)
+	}
+	return slices.ContainsFunc(s.Servers, func(v state.Server) bool { return v.Soft > 0 })
+}
+
+// queue warns about a queue that could take all connection slots.
+func (c *checks) queue(s *state.Service) {
+	if c.hasConnMax(s) && s.Queue.Places >= s.ConnMax {
+		c.warnf(position{s.Name, "queue", 0}, "queue %d: each queued client also uses one of the %d slots of conn_max", s.Queue.Places, s.ConnMax)
 	}
 }

@@ -65,7 +65,8 @@ type fileParser struct {
 	permit    func(path string) error // nil: every file may be opened
 	revision  *collector              // nil: the files are those of this machine
 
-	continued []string // the lines so far of a statement that is not complete
+	hasEdition bool
+	continued  []string // the lines so far of a statement that is not complete
 }
 
 // open parses a regular file. Errors in opening it are reported at from.
@@ -215,8 +216,11 @@ func (f *fileParser) read(name string, text io.Reader) {
 			f.parseLine(f.join(line, err != nil), name)
 		}
 		if err != nil {
-			return
+			break
 		}
+	}
+	if len(f.including) == 1 {
+		f.statements = append(f.statements, f.defaults.unused()...)
 	}
 }
 
@@ -297,8 +301,10 @@ func (f *fileParser) parseLine(line, name string) {
 		f.statements = f.statements[:before]
 		f.include(s, name)
 	case s.Keyword.Name == "defaults":
-		f.statements = f.statements[:before]
-		f.defaults.begin()
+		f.statements = append(f.statements[:before], f.defaults.unused()...)
+		f.defaults.begin(s)
+	case s.isEdition():
+		f.placeEdition(&s)
 	case s.Keyword.Name == "service" && !s.No:
 		f.statements = append(f.statements, f.defaults.beginService(s.Service)...)
 	case f.defaults.open:

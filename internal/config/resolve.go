@@ -99,15 +99,13 @@ func IsHostName(a state.Address) bool {
 	return true
 }
 
-// resolve warns about `resolve` in a service without host names.
-func (c *checks) resolve(s *state.Service) {
+// hasHostNames reports whether s has anything to look up.
+func hasHostNames(s *state.Service) bool {
 	named := func(v *state.Server) bool { return v != nil && IsHostName(v.Address) }
 	for i := range s.Servers {
 		if named(&s.Servers[i]) {
-			return
+			return true
 		}
 	}
-	if s.Resolve > 0 && len(s.Discoveries) == 0 && !named(s.Emergency) && !named(s.Abuse) && !c.broken {
-		c.warnf(position{s.Name, "resolve", 0}, "resolve has no effect: no server is given by a name")
-	}
+	return len(s.Discoveries) > 0 || named(s.Emergency) || named(s.Abuse)
 }

@@ -55,7 +55,7 @@ func (c *checks) storedConfig(statements []Statement) {
 	}
 	var errs Errors
 	for i := range statements {
-		if s := &statements[i]; s.Keyword.Kind == KindReplicated && !s.stored && !s.inherited && len(errs) < maxErrors {
+		if s := &statements[i]; (s.Keyword.Kind == KindReplicated || s.isEdition()) && !s.stored && !s.inherited && len(errs) < maxErrors {
 			errs = append(errs, &Error{Pos: s.Pos, What: s.Keyword.Name + " is a shared setting: with stored_config it belongs in the file that you give to penctl apply"})
 		}
 	}

@@ -77,9 +77,7 @@ func (c *checks) routes(s *state.Service) {
 			c.errorf(at, "%s can never match: a path is seen only with http, and behind TLS only with ssl_certificate", at.word)
 		case noAddress == nil && !s.HTTP.Heads:
 			c.errorf(at, "%s can never match: clients of TLS send no address as a name; route * takes them", at.word)
-		case s.Listen.Text == "":
-			c.warnf(at, "%s has no effect without listen: a client takes one route, not a second one from there", at.word)
-		default:
+		case s.Listen.Text != "":
 			c.routeTarget(at, s, to)
 		}
 	}
@@ -95,8 +93,6 @@ func (c *checks) routeTarget(at position, from, to *state.Service) {
 		c.errorf(at, "%s would bypass ssl_client_certificate of service %s: only the service that listens talks TLS", at.word, to.Name)
 	case to.HTTP.Heads && !from.HTTP.Heads:
 		c.errorf(at, "%s would bypass http of service %s: only the service that listens reads requests", at.word, to.Name)
-	case to.Listen.Text == "" && to.TLS.Certificate != "" && to.TLS != from.TLS:
-		c.warnf(at, "%s: ssl_certificate of service %s has no effect: add it to ssl_certificate of the service that listens", at.word, to.Name)
 	case !to.HasServers() && to.Emergency == nil && !answersItself(to) && !c.broken:
 		c.warnf(at, "%s: service %s has no servers", at.word, to.Name)
 	}

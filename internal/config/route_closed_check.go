@@ -17,20 +17,29 @@ type parsedRoute struct {
 	path          state.Path
 }
 
+func parseRoutes(s *state.Service) (all []parsedRoute) {
+	for _, pattern := range s.Routes.Patterns() {
+		name, path := state.SplitPattern(pattern)
+		all = append(all, parsedRoute{s.Routes[pattern], pattern, name, state.ParsePath(path)})
+	}
+	return all
+}
+
+// refusesAll reports whether a service answers every request with an error.
+func refusesAll(s *state.Service) bool { return s.HTTP.Respond >= http.StatusBadRequest }
+
 // closedRoutes warns about each closed name or path that another route opens. It names the first
 // such route.
 func (c *checks) closedRoutes(s *state.Service) {
-	var all, closedNames, closed, open []parsedRoute
-	for _, pattern := range s.Routes.Patterns() {
-		name, path := state.SplitPattern(pattern)
-		r := parsedRoute{s.Routes[pattern], pattern, name, state.ParsePath(path)}
-		all = append(all, r)
+	var closedNames, closed, open []parsedRoute
+	all := parseRoutes(s)
+	for _, r := range all {
 		switch to := c.View.Service(r.To); {
 		case to == nil:
-		case to.HTTP.Respond >= http.StatusBadRequest, to.ClientACL != s.ClientACL && c.hasEntries(to.ClientACL):
-			if path != "" {
+		case refusesAll(to), to.ClientACL != s.ClientACL && c.hasEntries(to.ClientACL):
+			if r.pattern != r.name {
 				closed = append(closed, r)
-			} else if strings.Contains(name, "*") {
+			} else if strings.Contains(r.name, "*") {
 				closedNames = append(closedNames, r)
 			}
 		case !to.HTTP.AnswersAll():

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"slices"
 
 	"pen/state"
 )
@@ -20,20 +19,6 @@ func runAsKeyword(name, programs string, field func(*Local) *string) Keyword {
 			return line(*field(l))
 		},
 	})
-}
-
-// runAs warns of users that run nothing.
-func (c *checks) runAs() {
-	l := &c.Local
-	if c.broken {
-		return
-	}
-	if l.NotifyRunAs != "" && l.Notify == "" {
-		c.warnf(position{word: "notify_run_as"}, "notify_run_as has no effect without notify")
-	}
-	if t := l.Tracking; t.RunAs != "" && len(t.Tracks) > 0 && !slices.ContainsFunc(t.Tracks, func(t Track) bool { return t.Program() != "" }) {
-		c.warnf(position{word: "track_run_as"}, "track_run_as has no effect without track exec")
-	}
 }
 
 // DropInAdvice returns the commands that add one of the installed drop-ins to the systemd unit.

@@ -15,11 +15,7 @@ var serveStandbyKeyword = notOriginal(onOff(state.OptServeStandby, "standbys ser
 func (c *checks) serveStandby(s *state.Service) {
 	at, virtual := position{s.Name, "serve_standby", 0}, c.Local.Virtual()
 	switch {
-	case !s.ServeStandby || c.broken:
-	case !c.Local.HasHolder():
-		c.warnf(at, "serve_standby has no effect without a vip: no node stands by")
-	case s.Listen.Text == "":
-		c.warnf(at, "serve_standby has no effect without listen: set it in the service that routes to this one")
+	case !s.ServeStandby || c.broken || !c.Local.HasHolder() || s.Listen.Text == "":
 	case onlyVirtual(s.Listen, virtual):
 		c.warnf(at, "serve_standby has no effect with listen %s, which is only on virtual addresses: use listen *:%d", s.Listen.Text, s.Listen.Addr.Port())
 	default:

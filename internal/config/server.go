@@ -434,11 +434,11 @@ func (r *parser) pair(key string, value field) int {
 	}
 	n, ok := strictInt(value.text)
 	if key == "blacklist" {
-		text := withoutSecondsUnit(value.text)
-		if !r.checkUnit(key, seconds(0), &Value{Text: text, Column: value.column}) {
+		v := Value{Text: withoutSecondsUnit(value.text), Column: value.column}
+		if !r.convertUnit(key, seconds(0), &v) {
 			return 0
 		}
-		n, ok = strictInt(text)
+		n, ok = strictInt(v.Text)
 	}
 	if key == "acl" && isName(value.text) {
 		ok = state.CheckListName(value.text) == nil

@@ -11,13 +11,7 @@ var serverTLSKeywords = []Keyword{
 
 // serverTLS finds what does not go together with TLS to servers.
 func (c *checks) serverTLS(s *state.Service) {
-	at := position{s.Name, "ssl_servers", 0}
-	switch {
-	case s.ServerTLS.Mode == state.ServerTLSOff:
-		c.noEffect(s, "ssl_servers", state.OptServerTLSCAFile, state.OptServerTLSName)
-	case !state.OptServerTLS.HonouredBy(s.Engine()):
-		c.errorf(at, "ssl_servers is for connections that pen makes: not with protocol udp or dsr_if")
-	case s.ServerTLS.Mode == state.ServerTLSInsecure:
-		c.noEffect(s, "ssl_servers verify", state.OptServerTLSCAFile)
+	if s.ServerTLS.Mode != state.ServerTLSOff && !state.OptServerTLS.HonouredBy(s.Engine()) {
+		c.errorf(position{s.Name, "ssl_servers", 0}, "ssl_servers is for connections that pen makes: not with protocol udp or dsr_if")
 	}
 }

@@ -19,7 +19,7 @@ func TestSlowStartIsReadAndWritten(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"slow_start 0":     `"0" for slow_start`,
-		"slow_start 1m":    `slow_start is in seconds: write 60`,
+		"slow_start 1ms":   `slow_start is in whole seconds`,
 		"slow_start 86401": `"86401" for slow_start, expected a number from 1 to 86400`,
 	} {
 		if _, err := ParseReader("test", strings.NewReader(line+"\n")); err == nil || !strings.Contains(err.Error(), want) {

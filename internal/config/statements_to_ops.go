@@ -29,6 +29,9 @@ type Planner struct {
 	// Running is set once the process has started: start-only settings are then recorded for Write
 	// but not applied. Rebuild implies it.
 	Running bool
+	// Implied is for Rebuild: Plan.Implied of the same file in an empty state. The edition follows
+	// from the file and the command line, not from what commands have changed.
+	Implied []state.Op
 }
 
 // Plan is the result of translating statements: the operations, and the state and process settings
@@ -46,6 +49,9 @@ type Plan struct {
 	// statements set none. A plan for a running node includes them in Ops. A plan for a new node
 	// does not, because only the caller that merges it knows which services are new.
 	DefaultLimits []state.Set
+
+	// Implied are those of Ops that stand for the edition.
+	Implied []state.Op
 
 	// ImpliedHash are the services of a cluster for which no statement says whether they hash.
 	ImpliedHash []string
@@ -161,6 +167,7 @@ func (p Planner) plan(ctx context.Context, statements []Statement) (*Plan, Error
 		steps = append(steps, step{ops: plan.Weights(p.View, flatten(steps))})
 	}
 	plan.apply(p, steps, &errs)
+	errs = append(errs, plan.applyEdition(p, statements)...)
 	plan.Assigned = d.assigned()
 	plan.explicitWeights.useNames(plan.View, plan.Assigned)
 	errs = append(errs, plan.allowPasswords(p, statements)...)

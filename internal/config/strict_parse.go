@@ -20,6 +20,7 @@ type parser struct {
 	statements []Statement
 	errs       Errors
 
+	newForm      bool   // of the statement that is being read
 	generated    bool   // the text is a file that `write` has made
 	warningsOnly bool   // do not treat warnings as errors
 	warnings     Errors // see addWarning
@@ -64,6 +65,7 @@ func (r *parser) line(text string) {
 	case s != nil && len(r.errs) == bad:
 		r.statements = append(r.statements, *s)
 	case len(r.errs) > bad:
+		r.pointToOurs(words, bad)
 		if i := strings.IndexFunc(text[:last.column-1+len(last.text)], isInvisible); i >= 0 { // the likely cause
 			r.errs = r.errs[:bad]
 			c, _ := utf8.DecodeRuneInString(text[i:])
@@ -104,8 +106,9 @@ func (r *parser) statement(text string, words []field) *Statement {
 		r.fail(words[0].column, s.Keyword.Name+" is not a per-service keyword", "", "")
 	}
 	bad := len(r.errs)
+	r.newForm = false
 	r.args(s, words[0], words[1:])
-	if len(r.errs) > bad {
+	if s.newForm = r.newForm; len(r.errs) > bad {
 		return nil
 	}
 	if s.Keyword.check != nil {
@@ -201,11 +204,14 @@ func entryArgs(words []field) []Value {
 
 // arg checks one argument.
 func (r *parser) arg(s *Statement, what string, a Arg, w field) Value {
+	if (a.Type == TypeListen || a.Type == TypePort) && withoutBrackets(w.text) != w.text {
+		w.text, r.newForm = withoutBrackets(w.text), true
+	}
 	v := Value{Text: w.text, Column: w.column}
 	if a.inSeconds() {
 		v.Text = withoutSecondsUnit(w.text)
 	}
-	if !r.checkUnit(what, a, &v) {
+	if !r.convertUnit(what, a, &v) {
 		return v
 	}
 	var err error
@@ -255,7 +261,7 @@ func (r *parser) arg(s *Statement, what string, a Arg, w field) Value {
 	case TypePeer:
 		err = checkSelf(w.text)
 	case TypePreempt:
-		v.Int, err = parsePreempt(w.text)
+		v.Int, err = parsePreempt(v.Text)
 	case TypeSeconds:
 		var ok bool
 		if v.Int, ok = parseSeconds(v.Text); !ok || v.Int < a.Min || v.Int > a.Max {
@@ -317,7 +323,7 @@ func plainName(text string, longest int) bool {
 	return len(text) <= longest
 }
 
-// withoutSecondsUnit returns 5 for 5s. Other units stay, and are refused: the original ignores them.
+// withoutSecondsUnit returns 5 for 5s. Other units stay, for convertUnit.
 func withoutSecondsUnit(text string) string {
 	if number, ok := strings.CutSuffix(text, "s"); ok && number != "" && isDigit(number[len(number)-1]) && !strings.ContainsAny(number, "hm") {
 		return number

@@ -143,18 +143,11 @@ func tlsKeyword(s *state.Service) string {
 	return state.OptTLSCertificate.String()
 }
 
-// tls reports TLS settings that conflict or have no effect.
+// tls reports TLS settings that conflict.
 func (c *checks) tls(s *state.Service) {
 	t := s.TLS
 	if !t.Enabled() {
-		c.noEffect(s, "ssl_certificate", state.OptTLSKey, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSCRLFile, state.OptTLSClient, state.OptTLSOCSP, state.OptTLSSNIPath, state.OptALPN)
 		return
-	}
-	if t.Certificate == "" {
-		c.noEffect(s, "ssl_certificate", state.OptTLSKey, state.OptTLSOCSP)
-	}
-	if t.Client == state.ClientCertificateOff {
-		c.noEffect(s, "ssl_client_certificate", state.OptTLSCRLFile)
 	}
 	c.acme(s)
 	at := position{s.Name, tlsKeyword(s), 0}

@@ -22,6 +22,7 @@ func TestObsoleteWordsOfTLSAreTakenWithANotice(t *testing.T) {
 		got = append(got, f.Severity+": "+f.What)
 	}
 	equal(t, "findings", got, []string{
+		"warning: ssl_option has no effect without ssl_certificate",
 		`warning: "ssl_option no_sslv3" does nothing: only TLS 1.2 and 1.3 are supported`,
 		`warning: "ssl_option cipher_server_preference" does nothing: the best cipher that suits both machines is taken anyway`,
 		`warning: "ssl_client_renegotiation_interval 3600" does nothing: clients cannot renegotiate at all`,

@@ -248,24 +248,15 @@ func trackAddress(text string) (string, error) {
 	return net.JoinHostPort(host, port), nil
 }
 
-// tracks finds tracked checks that can not pass, and settings without an effect.
+// tracks finds tracked checks that can not pass.
 func (c *checks) tracks() {
 	t := c.Local.Tracking
-	if c.broken {
-		return
-	}
-	if len(t.Tracks) == 0 {
-		for _, k := range trackKeywords[1:] {
-			if at := (position{word: k.Name}); c.mentions(at) {
-				c.warnf(at, "%s has no effect without track", k.Name)
-			}
-		}
+	if c.broken || len(t.Tracks) == 0 {
 		return
 	}
 	if len(c.Local.Virtual()) == 0 && !c.Local.HasHolder() {
 		c.errorf(position{word: "track"}, "track decides which node holds the virtual addresses, and there is none: add `vip ADDRESS/LEN`")
 	}
-	logsIn := false
 	for i, track := range t.Tracks {
 		at := position{"", "track", i}
 		host, _, _ := net.SplitHostPort(track.Address)
@@ -284,13 +275,8 @@ func (c *checks) tracks() {
 			continue // an interface
 		}
 		c.trackOfOwnPort(at, track, check)
-		if logsIn = logsIn || check.LogsIn(); check.ChecksRole() && t.Serve {
+		if check.ChecksRole() && t.Serve {
 			c.warnf(at, "with track_all_down serve, clients reach a standby while there is no primary")
-		}
-	}
-	for _, word := range []string{"track_user", "track_password_file"} {
-		if at := (position{word: word}); c.mentions(at) && !logsIn {
-			c.warnf(at, "%s has no effect without a mysql, postgres or redis check", word)
 		}
 	}
 }

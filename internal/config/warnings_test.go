@@ -75,7 +75,7 @@ func TestDoubtsOfOptions(t *testing.T) {
 		{"--acl=1\x00permit\x0010.0.0.0\x008 80", "0.0.0.8", "10.0.0.0/8"},
 		{`-p "/run/pen.pid" 80`, `the quotes are part of the name "\"/run/pen.pid\""`, "/run/pen.pid"},
 		{"-O=acl\x001\x00permit\x0010.0.0.0\x008 80", "-O: acl: 10.0.0.0 8 is 0.0.0.0 mask 0.0.0.8", ""},
-		{"-O=blacklist\x005m 80", `-O: blacklist is in seconds: write 300`, ""},
+		{"-O=blacklist\x005m 80", `-O: "5m" counts as 5`, "300"},
 		{"-O=server\x000\x00wieght\x005 80", `-O: unknown key "wieght"`, ""},
 		{"-O=blacklist -O=hash -O=mode -O=server\x000\x00max\x005 -O=control\x009000 -O=acl\x001 80", "", ""},
 		{"-u -r 80 10.0.1.1:80", `-u: takes the next argument, "-r", as its USER`, ""},

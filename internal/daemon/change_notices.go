@@ -55,6 +55,26 @@ func tellOfAddresses(ctx context.Context, before, after *state.View) {
 	}
 }
 
+// warnOfIdleLines names the lines of a reloaded file that have no effect.
+func warnOfIdleLines(ctx context.Context, file *reload.Input) {
+	for _, f := range (config.Checker{}).Examine(file.Plan, file.Statements) {
+		if f.Idle {
+			notice.Warn(ctx, "%v", f.Err())
+		}
+	}
+}
+
+// newFormsLevel is the state level of the first version that reads all of config.FirstNewForm.
+const newFormsLevel = 8
+
+// warnOfOlderReaders is for a revision that an older node can serve, but not parse.
+func warnOfOlderReaders(ctx context.Context, statements []config.Statement, usable state.Level) {
+	if s := config.FirstNewForm(statements); s != nil && usable < newFormsLevel {
+		notice.Warn(ctx, "%v: a node before version 1.6.0 serves this revision, but cannot read %q: "+
+			"replace, certbot's hook and edits that keep this line work only on upgraded nodes; see penctl cluster", s.Pos, s.Text)
+	}
+}
+
 // tellOfReload gives the notices of a file that was merged.
 func (d *daemon) tellOfReload(ctx context.Context, file *config.Local, before, after *state.View) {
 	if l := d.local.Load(); (l.DataDir != "" || l.Clustered()) && !usesRevisions(file, after) {

@@ -64,7 +64,7 @@ func TestNumbersOfOlderScripts(t *testing.T) {
 		{"clients_max 3000", "3000"},
 		{"clients_max 2500", "3000"},
 		{"timeout 5s", "5"},
-		{"timeout 7m", `error: timeout is in seconds: write 420`},
+		{"timeout 7m", "420"},
 		{"timeout s", `error: "s" for timeout, expected a number`},
 		{"clients_max 5000s", `error: "5000s" for clients_max, expected a number from 1 to 4000000`},
 	} {

@@ -277,6 +277,7 @@ var withoutRow = []string{
 	"cluster", "cluster diff", "cluster digest", "cluster json", "cluster log",
 	"cluster force", // every row tries it on the survivor
 	"defaults",
+	"edition", // the settings that it stands for have rows
 }
 
 func exists(file string) func(*world) bool {

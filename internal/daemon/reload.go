@@ -36,6 +36,7 @@ func (d *daemon) Reload(ctx context.Context, by string, forced bool) (reply []st
 		return nil, err
 	}
 	d.file.unmerged.Store(nil)
+	warnOfIdleLines(ctx, &file)
 	d.tellOfReload(ctx, &file.Plan.Local, before, d.state.View())
 	changes := append(config.Differences(before, d.state.View()), config.LocalDifferences(local, d.local.Load())...)
 	facts := []any{"file", local.File, "by", by, "changes", len(changes)}

@@ -30,6 +30,7 @@ func (d *daemon) CheckReload(ctx context.Context, forced bool) (reply []string, 
 	}
 	local, want := d.local.Load(), &file.Plan.Local
 	d.warnOfLosses(ctx, now.View, after)
+	warnOfIdleLines(ctx, &file)
 	d.tellOfReload(ctx, want, now.View, after)
 	next := *local
 	d.applyReload(file.Plan, file.Complete)(&next)

@@ -167,6 +167,7 @@ func (d *daemon) mergeDraft(ctx context.Context, now reload.State, draft *revisi
 			commands.AddNote(ctx, "warning: "+f.Err().Error())
 		}
 	}
+	warnOfOlderReaders(ctx, draft.Statements, now.UsableLevel)
 	if statements, err := draft.LastStatements(); err == nil {
 		planner.AllowUnresolved = true // only its keywords count
 		planner.Resolve = func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }

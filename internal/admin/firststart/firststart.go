@@ -17,7 +17,6 @@ import (
 
 	"pen/internal/config"
 	"pen/internal/host/instance"
-	"pen/state"
 )
 
 const (
@@ -118,11 +117,6 @@ func render(ctx context.Context, line *config.CommandLine, file string) (string,
 	if settings(line).ReliesOnOneGateway() {
 		config.SuggestGateways(draft.Comment)
 	}
-	if line.Sets("vip") && !line.Sets("drain_timeout") { // else stopping the holder resets its connections
-		if err := draft.Add("", "drain_timeout", "30"); err != nil {
-			return "", err
-		}
-	}
 	if err := addRecommended(ctx, draft, line); err != nil {
 		return "", err
 	}
@@ -131,28 +125,7 @@ func render(ctx context.Context, line *config.CommandLine, file string) (string,
 	if line.Sets("cluster") {
 		fmt.Fprintln(&text, "# All nodes have the same file.")
 	}
+	fmt.Fprintln(&text, config.Edition)
 	_, err = draft.WriteTo(&text)
-	content := strings.Replace(text.String(), "\n\n", "\n", 1)
-	if !line.Sets("http_reuse") { // it is off by default only for the sake of running sites
-		content = strings.ReplaceAll(content, "\nhttp\n", "\nhttp\nhttp_reuse\n")
-	}
-	if !line.Sets("http_forwarded") { // else a proxy in front is trusted
-		content = strings.ReplaceAll(content, "\nhttp\n", "\nhttp\n"+rulesAgainstForgery(line))
-	}
-	return content, err
-}
-
-// rulesAgainstForgery returns rules for the headers that applications prefer to X-Forwarded-For,
-// unless the command line has its own for them.
-func rulesAgainstForgery(line *config.CommandLine) (lines string) {
-	for _, rule := range []state.HeaderRule{
-		{Action: state.HeaderSet, Name: "X-Real-IP", Value: "$client"},
-		{Action: state.HeaderRemove, Name: "X-Forwarded-Host"},
-		{Action: state.HeaderRemove, Name: "Forwarded"},
-	} {
-		if !line.SetsHeader(rule) {
-			lines += rule.String() + "\n"
-		}
-	}
-	return lines
+	return strings.Replace(text.String(), "\n\n", "\n", 1), err
 }

@@ -61,32 +61,35 @@ func (d *desk) leftNothing() {
 	}
 }
 
-const cluster3 = `cluster pen
+const cluster3 = `edition 2027
+cluster pen
 cluster_key cluster.key
 peers 10.0.0.11 10.0.0.12 10.0.0.13
 vip 10.0.0.10/24
-drain_timeout 30
 listen 80
 server server1 10.0.1.1:80
 server server2 10.0.1.2:8080
 ` + checked
 
-const checked = "health tcp\non_down_after 30\ntracking 3600\n"
+const checked = "health tcp\n"
 
 func TestTheCommandLineBecomesAFile(t *testing.T) {
-	const realIP = "header request set X-Real-IP $client\nheader request remove X-Forwarded-Host\n"
+	const plain = "listen 80\nserver server1 10.0.1.1:80\n" + checked
 	for want, args := range map[string][]string{
-		"listen 80\nserver server1 10.0.1.1:80\n" + checked: {"80", "10.0.1.1"},
-		"http\n" + realIP + "header request remove Forwarded\nhttp_reuse\nlisten 80\nserver server1 10.0.1.1:80\n" + checked + "response_timeout 60\n":     {"-H", "80", "10.0.1.1"},
-		"http\n" + realIP + "http_reuse\nheader request add forwarded by=pen\nlisten 80\nserver server1 10.0.1.1:80\n" + checked + "response_timeout 60\n": {"-H", "-O", "header request add forwarded by=pen", "80", "10.0.1.1"},
+		"edition 2027\n" + plain: {"80", "10.0.1.1"},
+		"edition 2027\nhttp\n" + plain + "http_reuse\nresponse_timeout 60\n":    {"-H", "80", "10.0.1.1"},
+		"edition 2027\nhttp\nno http_reuse\n" + plain + "response_timeout 60\n": {"-H", "--no-http-reuse", "80", "10.0.1.1"},
 		cluster3: {"--vip", "10.0.0.10/24", "--peers", "10.0.0.11,10.0.0.12,10.0.0.13", "80", "10.0.1.1", "10.0.1.2:8080"},
-		"idle_timeout 60\nroundrobin\nlisten 127.0.0.2:443\nserver server1 localhost:443 max 10 hard 20\nserver server2 /run/x\n" + checked: {"--idle-timeout", "60", "-r", "127.0.0.2:443", "localhost:443:10:20", "/run/x"},
+		"edition 2027\nidle_timeout 60\nroundrobin\nlisten 127.0.0.2:443\nserver server1 localhost:443 max 10 hard 20\nserver server2 /run/x\n" + checked: {"--idle-timeout", "60", "-r", "127.0.0.2:443", "localhost:443:10:20", "/run/x"},
 	} {
 		d := newDesk(t, args...)
 		if err := Run(t.Context(), d.cfg); err != nil {
 			t.Fatalf("%v: %v\n%s", args, err, d.out.String())
 		}
 		d.wrote(want)
+		if strings.Contains(d.out.String(), "no effect") {
+			t.Errorf("%v: %s", args, d.out.String())
+		}
 		if text, err := os.ReadFile(d.file); err != nil || !strings.Contains(string(text), "\n# pen --check -F "+d.file+"\n") {
 			t.Errorf("the file does not tell how to check it: %s, %v", text, err)
 		}
@@ -255,10 +258,10 @@ func TestTheKeyThatIsNamedIsCopied(t *testing.T) {
 
 func TestRecommendedLinesFitTheService(t *testing.T) {
 	for args, want := range map[string]string{
-		"3306 10.0.1.1":                                 "3306\nhealth mysql\non_down_after 30\ntracking 3600\n",
-		"-U 514 10.0.1.1":                               "514\ntracking 3600\n",
-		"--no-health -T 60 80 10.0.1.1":                 "80\non_down_after 30\n",
-		"--single-primary --health redis 6379 10.0.1.1": "6379\ntracking 3600\n",
+		"3306 10.0.1.1":                                 "3306\nhealth mysql\n",
+		"-U 514 10.0.1.1":                               "514\n",
+		"--no-health -T 60 80 10.0.1.1":                 "80\n",
+		"--single-primary --health redis 6379 10.0.1.1": "6379\n",
 	} {
 		line, err := config.ParseArgs(strings.Fields(args))
 		if err != nil {

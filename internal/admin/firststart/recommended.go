@@ -11,8 +11,8 @@ import (
 	"pen/state"
 )
 
-// addRecommended adds what a new service should have, but does not get by default because that would
-// change running ones. A keyword that the command line mentions is left to it.
+// addRecommended adds what a new service should have, and the edition leaves out because it does not
+// suit every server. A keyword that the command line mentions is left to it.
 func addRecommended(ctx context.Context, draft *config.Draft, line *config.CommandLine) error {
 	statements := line.With(nil)
 	noLookup := func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }
@@ -41,12 +41,8 @@ func recommended(s *state.Service) (lines []string) {
 	if check := safeCheck(s); check != "" {
 		lines = append(lines, "health "+check)
 	}
-	if s.Protocol == state.TCP && s.OnDown != state.OnDownKeep && !config.AsksForPrimary(s.Health) {
-		lines = append(lines, "on_down_after "+config.PatientOnDownAfter)
-	}
-	lines = append(lines, "tracking 3600")
-	if s.HTTP.Heads {
-		lines = append(lines, "response_timeout 60")
+	if s.HTTP.Heads && s.Protocol == state.TCP {
+		lines = append(lines, "http_reuse", "response_timeout 60")
 	}
 	return lines
 }

@@ -16,10 +16,9 @@ import (
 func (w *writer) verify() {
 	for before := -1; before != len(w.draft); {
 		before = len(w.draft)
-		refused := refusedLines(string(w.draft.text()))
+		refused := linesWith(string(w.draft.text()), isError)
 		w.draft = slices.DeleteFunc(w.draft, func(e entry) bool {
-			text := strings.Join(e.words, " ")
-			why := refused[serviceLine{e.service, text}] + refused[serviceLine{anyService, text}]
+			why := refused.about(e)
 			if why == "" || e.words[0] == "cluster" {
 				return false
 			}
@@ -27,29 +26,55 @@ func (w *writer) verify() {
 			return true
 		})
 	}
+	w.commentOutIdle()
 }
+
+// commentOutIdle turns the lines that could not act into comments. They are the rest of a service whose
+// listener was left out, and the operator needs them when that is mended.
+func (w *writer) commentOutIdle() {
+	for changed := true; changed; {
+		changed = false
+		idle := linesWith(string(w.draft.text()), func(f config.Finding) bool { return f.Idle })
+		for i, e := range w.draft {
+			if idle.about(e) != "" {
+				w.draft[i] = entry{line: line{at: e.at}, service: e.service, comment: "no effect: " + strings.Join(e.words, " ")}
+				changed = true
+			}
+		}
+	}
+}
+
+func isError(f config.Finding) bool { return f.Severity == config.SeverityError }
 
 type serviceLine struct{ service, text string }
 
 // anyService has the lines that stand before the first `service`.
 const anyService = "*"
 
-// refusedLines returns an error about each line of a file.
-func refusedLines(file string) map[serviceLine]string {
-	errs, refused, service := errorsOf(file), map[serviceLine]string{}, anyService
+// findings has what a check has said about each line.
+type findings map[serviceLine]string
+
+func (f findings) about(e entry) string {
+	text := strings.Join(e.words, " ")
+	return f[serviceLine{e.service, text}] + f[serviceLine{anyService, text}]
+}
+
+// linesWith returns the wanted findings about the lines of a file.
+func linesWith(file string, wanted func(config.Finding) bool) findings {
+	byNumber, found, service := findingsByLine(file, wanted), findings{}, anyService
 	for i, text := range strings.Split(file, "\n") {
 		if name, ok := strings.CutPrefix(text, "service "); ok {
 			service = name
 		}
-		if why := errs[i+1]; why != "" && text != "" {
-			refused[serviceLine{service, text}] = why
+		if why := byNumber[i+1]; why != "" && text != "" {
+			found[serviceLine{service, text}] = why
 		}
 	}
-	return refused
+	return found
 }
 
-// errorsOf checks a file without the machine and without DNS, and returns the errors by line.
-func errorsOf(file string) map[int]string {
+// findingsByLine checks a file without the machine and without DNS, and returns the wanted findings by line.
+func findingsByLine(file string, wanted func(config.Finding) bool) map[int]string {
 	byLine := map[int]string{}
 	statements, err := config.ParseReader("pen.conf", strings.NewReader(file))
 	var plan *config.Plan
@@ -59,12 +84,14 @@ func errorsOf(file string) map[int]string {
 	if err != nil {
 		errs, _ := errors.AsType[config.Errors](err)
 		for _, e := range errs {
-			byLine[e.Line] = e.What
+			if wanted(config.Finding{Severity: config.SeverityError}) {
+				byLine[e.Line] = e.What
+			}
 		}
 		return byLine
 	}
 	for _, f := range (config.Checker{}).Examine(plan, statements) {
-		if f.Severity == config.SeverityError {
+		if wanted(f) {
 			byLine[f.Line] = f.What
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 
 	"pen/internal/config"
@@ -68,12 +69,16 @@ func (m Machine) checker(on func(*check) severity, running *Process) config.Chec
 
 // Check returns all findings about a command line and its file, for --check.
 func (m Machine) Check(ctx context.Context, line *config.CommandLine) config.Report {
-	return m.checker(func(c *check) severity { return c.check }, nil).Check(ctx, line)
+	checker := m.checker(func(c *check) severity { return c.check }, nil)
+	checker.Starting = os.Getenv(CheckAsService) != ""
+	return checker.Check(ctx, line)
 }
 
 // Start returns the findings about the settings of a start. An error among them forbids it.
 func (m Machine) Start(plan *config.Plan, statements []config.Statement) config.Report {
-	return m.checker(func(c *check) severity { return c.start }, nil).Examine(plan, statements)
+	checker := m.checker(func(c *check) severity { return c.start }, nil)
+	checker.Starting = true
+	return checker.Examine(plan, statements)
 }
 
 // NextStart returns the errors that the next start would find in those keywords of the cluster, as

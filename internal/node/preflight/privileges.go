@@ -15,9 +15,9 @@ import (
 	"pen/vip"
 )
 
-// CheckAsService is an environment variable that tells --check that it runs as the service's user,
-// so an unreadable file is an error. It is no flag because an older program would refuse that
-// during a downgrade.
+// CheckAsService is an environment variable that tells --check that it decides about an upgrade. It
+// runs as the service's user, so an unreadable file is an error, and what a start accepts is none. It
+// is no flag because an older program would refuse that during a downgrade.
 const CheckAsService = "PEN_CHECK_AS_SERVICE"
 
 // lacksPrivilege reports whether err may be due to the user who checks a file, who need not have the

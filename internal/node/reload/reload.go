@@ -62,7 +62,7 @@ func Ops(ctx context.Context, in Input) (ops []state.Op, err error) {
 	}
 	switch {
 	case fileWins:
-		if want, err = in.applyOnTop(ctx, merge); err != nil {
+		if want, err = in.applyOnTop(ctx, merge, want.Implied); err != nil {
 			return nil, err
 		}
 		ops = slices.Concat(state.Diff(now, want.View), FailureOps(merge), FailureOps(want.Ops))
@@ -92,13 +92,13 @@ func (in *Input) planWithFileLast(ctx context.Context) (*config.Plan, error) {
 
 // applyOnTop returns the plan for the file, applied to the result of a merge. The node stands alone,
 // so it will raise the level as needed.
-func (in *Input) applyOnTop(ctx context.Context, merge []state.Op) (*config.Plan, error) {
-	raise := []state.Op{state.SetLevel{Level: state.RequiredLevel(merge)}}
+func (in *Input) applyOnTop(ctx context.Context, merge, implied []state.Op) (*config.Plan, error) {
+	raise := []state.Op{state.SetLevel{Level: state.RequiredLevel(slices.Concat(merge, implied))}}
 	merged, err := in.View.Preview(state.Command{Time: state.At(in.Now), Ops: append(raise, merge...)})
 	if err != nil {
 		return nil, err
 	}
-	return config.Planner{View: merged, Local: in.Local, Now: in.Now, Rebuild: true, Resolve: in.Planner.Resolve}.Plan(ctx, in.Complete)
+	return config.Planner{View: merged, Local: in.Local, Now: in.Now, Rebuild: true, Implied: implied, Resolve: in.Planner.Resolve}.Plan(ctx, in.Complete)
 }
 
 // FailureOps returns the parts of ops that set FailedAt or OutUntil, which state.Diff ignores.

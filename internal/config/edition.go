@@ -1,0 +1,124 @@
+package config
+
+import (
+	"slices"
+
+	"pen/state"
+)
+
+// An edition stands for the settings that a new site should have, and that cannot become defaults
+// because that would change running sites. A plan turns it into ordinary operations, so neither the
+// state nor the data plane knows of it.
+//
+// A released edition never changes: better settings are a new edition.
+
+// Edition is the line with which a new file begins.
+const Edition = "edition 2027"
+
+var editionKeyword = Keyword{
+	Name: "edition", Kind: KindRead, Contexts: InFile, NotOriginal: true,
+	Args: []Arg{{Name: "YEAR", Type: TypeEnum, Among: []string{"2027"}}},
+	Help: "use the recommended defaults, and refuse access and TLS lines that have no effect",
+}
+
+// rulesAgainstForgery are for the headers that applications prefer to X-Forwarded-For.
+var rulesAgainstForgery = []state.HeaderRule{
+	{Action: state.HeaderSet, Name: "X-Real-IP", Value: "$client"},
+	{Action: state.HeaderRemove, Name: "X-Forwarded-Host"},
+	{Action: state.HeaderRemove, Name: "Forwarded"},
+}
+
+func (s *Statement) isEdition() bool { return s.Keyword.Name == "edition" }
+
+// editionOf returns the first `edition` line, or nil.
+func editionOf(statements []Statement) *Statement {
+	for i := range statements {
+		if statements[i].isEdition() {
+			return &statements[i]
+		}
+	}
+	return nil
+}
+
+// FirstNewForm returns the first statement that versions before 1.6.0 cannot read although they can
+// serve its settings, so that no state level keeps it from them; nil if there is none.
+func FirstNewForm(statements []Statement) *Statement {
+	for i := range statements {
+		if s := &statements[i]; s.isEdition() || s.newForm {
+			return s
+		}
+	}
+	return nil
+}
+
+// placeEdition refuses an edition below a service: it would seem to be about that service, or let an
+// included file change the meaning of the others. Such a file may repeat it.
+func (f *fileParser) placeEdition(s *Statement) {
+	if !f.hasEdition && (f.defaults.open || len(f.defaults.begun) > 0) {
+		f.addError(&Error{Pos: s.Pos, What: "edition applies to all services: put it at the top of the main file"})
+	}
+	f.hasEdition = true
+}
+
+// applyEdition adds to a plan what the edition of its statements implies.
+func (p *Plan) applyEdition(from Planner, statements []Statement) Errors {
+	edition := editionOf(statements)
+	if edition == nil {
+		return nil
+	}
+	if p.Implied = from.Implied; !from.Rebuild {
+		p.Implied = p.impliedOps(from, statements)
+	}
+	view, err := p.View.Preview(state.Command{Time: state.At(from.Now), Ops: p.Implied})
+	if err != nil {
+		return Errors{{Pos: edition.Pos, What: "edition: " + err.Error(), Err: err}}
+	}
+	p.View, p.Ops = view, append(p.Ops, p.Implied...)
+	return nil
+}
+
+// impliedOps returns the settings of the edition that no statement overrides. In a file that is
+// included while pen runs, the edition covers only the services that the file creates.
+func (p *Plan) impliedOps(from Planner, statements []Statement) (ops []state.Op) {
+	imply := func(service string, o state.Option, n int) {
+		if !p.Mentioned.subjects[subjectOf(service, o.String())] {
+			ops = append(ops, state.Set{Service: service, Option: o, Value: state.Int(n)})
+		}
+	}
+	if len(p.Local.VIPs) > 0 && !from.Running { // elsewhere no other node serves while this one waits
+		imply("", state.OptDrainTimeout, 30)
+	}
+	ruled := ruledHeaders(statements)
+	for _, s := range p.View.Services {
+		if from.Running && from.View.Service(s.Name) != nil {
+			continue
+		}
+		if s.HasServers() && !Direct(s) {
+			imply(s.Name, state.OptTracking, 3600)
+			if s.Protocol == state.TCP && s.OnDown != state.OnDownKeep && !AsksForPrimary(s.Health) {
+				imply(s.Name, state.OptOnDownAfter, 30)
+			}
+		}
+		// Another http_forwarded says that a proxy in front is trusted.
+		if s.Listen.Text == "" || !s.HTTP.Heads || !connects(s) || s.HTTP.Forwarded != state.ForwardedRemove {
+			continue
+		}
+		for _, rule := range rulesAgainstForgery {
+			if !slices.Contains(ruled[s.Name], rule.Header()) {
+				ops = append(ops, state.SetHeader{Service: s.Name, Rule: rule})
+			}
+		}
+	}
+	return ops
+}
+
+// ruledHeaders returns the headers that `header` and `no header` lines name, by service.
+func ruledHeaders(statements []Statement) map[string][]string {
+	all := map[string][]string{}
+	for i := range statements {
+		if s := &statements[i]; s.Keyword.Name == "header" && len(s.Args) > 0 {
+			all[s.Service] = append(all[s.Service], s.headerRule().Header())
+		}
+	}
+	return all
+}

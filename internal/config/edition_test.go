@@ -1,0 +1,86 @@
+package config
+
+import (
+	"strings"
+	"testing"
+
+	"pen/state"
+)
+
+// These rows are the released meaning of the edition, which never changes.
+func TestWhatTheEditionStandsFor(t *testing.T) {
+	const (
+		tcp     = "listen 80; server a 10.0.0.1:80; "
+		servers = "tracking 3600; on_down_after 30; "
+		realIP  = "header request set X-Real-IP $client; "
+		others  = "header request remove X-Forwarded-Host; header request remove Forwarded; "
+	)
+	for text, implied := range map[string]string{
+		tcp:                       servers,
+		tcp + "vip 10.0.0.9/24; ": servers + "drain_timeout 30",
+		tcp + "vip 10.0.0.9/24; drain_timeout 0; tracking 0; on_down_after 4; ": "",
+		"listen 80; discover a.test:80; ":                                       servers,
+		tcp + "protocol udp; http; ":                                            "tracking 3600",
+		tcp + "on_down keep; ":                                                  "tracking 3600",
+		tcp + "health redis primary; ":                                          "tracking 3600",
+		tcp + "health http /a; single_primary; ":                                "tracking 3600",
+		tcp + "dsr_if eth0; http; ":                                             "",
+		tcp + "http; ":                                                          servers + realIP + others,
+		tcp + "http; http_forwarded remove; ":                                   servers + realIP + others,
+		tcp + "http; http_forwarded append; ":                                   servers,
+		tcp + "http; no header request x-real-ip; ":                             servers + others,
+		tcp + "http; header request add X-Real-IP a; ":                          servers + others,
+		tcp + "http; header response remove X-Real-IP; ":                        servers + realIP + others,
+		"defaults; tracking 9; service a; " + tcp:                               "on_down_after 30",
+		"listen 80; http; route * a; service a; http; server a 10.0.0.1:80; ":   servers + "service default; " + realIP + others,
+	} {
+		settings := func(text string) string {
+			return ops(state.Ops(plan(t, read(t, strings.ReplaceAll(text, "; ", "\n"))).View))
+		}
+		equal(t, text, settings(Edition+"; "+text), settings(text+implied))
+	}
+}
+
+func TestOptionsOverrideTheEdition(t *testing.T) {
+	line, err := ParseArgs([]string{"-T", "60", "-H", "80", "10.0.0.1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := plan(t, line.With(read(t, Edition))).View.Service(state.DefaultService)
+	equal(t, "tracking, on_down_after and header rules", []int{s.Tracking, s.OnDownAfter, len(s.Headers)}, []int{60, 30, 3})
+}
+
+func TestAnIncludedEditionLeavesRunningServicesAlone(t *testing.T) {
+	first := plan(t, read(t, "vip 10.0.0.9/24\nservice old\nlisten 80\nserver a 10.0.0.1:80\n"))
+	p, err := Planner{View: first.View, Local: first.Local, Running: true}.Plan(t.Context(),
+		read(t, Edition+"\nservice old\ntimeout 9\nservice new\nlisten 81\nserver a 10.0.0.1:80\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	equal(t, "tracking of both, and drain_timeout", []int{p.View.Service("old").Tracking, p.View.Service("new").Tracking, p.View.Global.DrainTimeout}, []int{0, 3600, 0})
+}
+
+func TestWhereTheEditionStands(t *testing.T) {
+	for text, want := range map[string]string{
+		"control 8888\nedition 2027\nlisten 80\nedition 2027": "",
+		"listen 80\nedition 2027":                             "put it at the top",
+		"service a\nedition 2027":                             "put it at the top",
+		"defaults\nedition 2027":                              "put it at the top",
+		"edition 2028":                                        "expected 2027",
+		"edition 2027\nstored_config":                         "edition is a shared setting",
+	} {
+		if got := checked(t, text+"\n"); got.OK() != (want == "") || want != "" && !strings.Contains(got[0].String(), want) {
+			t.Errorf("%q: got %v, want %q", text, got, want)
+		}
+	}
+}
+
+func TestFormsThatOlderVersionsCannotRead(t *testing.T) {
+	for line, want := range map[string]bool{
+		Edition: true, "timeout 5m": true, "listen [::]:80": true, "server 0 blacklist 1h": true, "timeout 5s": false, "server a [::1]:80": false,
+	} {
+		if got := FirstNewForm(read(t, line+"\ntimeout 5\n")); (got != nil) != want || want && got.Text != line {
+			t.Errorf("%s: got %+v, want it named: %t", line, got, want)
+		}
+	}
+}

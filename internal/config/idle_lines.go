@@ -1,0 +1,365 @@
+package config
+
+import (
+	"slices"
+	"strings"
+
+	"pen/internal/base/textfmt"
+	"pen/state"
+)
+
+// A line is idle if it cannot act where it stands. Each keyword declares what it needs, in
+// keyword_needs.go, and the one rule here reports the lines that lack it.
+
+// A declaration says what a keyword needs in order to act.
+type declaration struct {
+	side  side
+	needs []need
+
+	// guards says that the line refuses or encrypts. With an edition, it is an error if it is idle.
+	guards bool
+
+	// requires are the needs without which the setting is always an error, even if it comes from
+	// `defaults` or from a command.
+	requires []need
+}
+
+// A side is the place in a client's way at which a setting acts.
+type side uint8
+
+const (
+	anywhere   side = iota // it is not about the clients of a service
+	atListener             // before a route is taken
+	atClients              // both for the listener's clients and for routed ones
+	atServers              // after the last route
+)
+
+// A need returns what is wrong if it is not met, as words that follow the keyword.
+type need func(*setting) string
+
+// A setting is a keyword in a service.
+type setting struct {
+	*state.Service
+	word string
+	all  *checks
+}
+
+// options returns those that the keyword sets.
+func (s *setting) options() []state.Option { return optionsByKeyword[s.word] }
+
+var optionsByKeyword = func() map[string][]state.Option {
+	all := map[string][]state.Option{}
+	for _, o := range state.Options() {
+		all[o.String()] = append(all[o.String()], o)
+	}
+	for word, spelled := range spelledBy {
+		for _, other := range spelled {
+			all[word] = append(all[word], all[other]...)
+		}
+	}
+	return all
+}()
+
+// differs reports whether o has another value than its default.
+func (s *setting) differs(o state.Option) bool {
+	if o.Global() {
+		return s.all.View.Global.Get(o) != new(state.Global).Get(o)
+	}
+	return s.Get(o) != unsetSettings.Get(o) && !slices.Contains(state.NewServiceLimits(s.Name), state.Set{Service: s.Name, Option: o, Value: s.Get(o)})
+}
+
+// isOn reports whether the setting asks for anything.
+func (s *setting) isOn() bool {
+	if s.word == "header" {
+		return len(s.Headers) > 0
+	}
+	return len(s.options()) == 0 || slices.ContainsFunc(s.options(), s.differs)
+}
+
+// isSameIn reports whether there are other services, and all have the setting's value.
+func (s *setting) isSameIn(others []*state.Service) bool {
+	return len(others) > 0 && len(s.options()) > 0 && !slices.ContainsFunc(others, func(other *state.Service) bool {
+		return slices.ContainsFunc(s.options(), func(o state.Option) bool { return other.Get(o) != s.Get(o) })
+	})
+}
+
+// entries returns the other services that listen, and have a route to this one.
+func (s *setting) entries() []*state.Service { return s.all.entriesOf[s.Name] }
+
+// listeners returns the services through whose listeners clients come to this one.
+func (s *setting) listeners() []*state.Service {
+	if s.Listen.Text == "" {
+		return s.entries()
+	}
+	return append(slices.Clip(s.entries()), s.Service)
+}
+
+// targets returns the other services with servers to which this one has a route.
+func (s *setting) targets() []*state.Service {
+	return slices.DeleteFunc(s.all.View.Reachable(s.Service), func(to *state.Service) bool { return to.Name == s.Name || !to.HasServers() })
+}
+
+func entriesByTarget(v *state.View) map[string][]*state.Service {
+	all := map[string][]*state.Service{}
+	for _, s := range v.Services {
+		for _, r := range s.Routes {
+			if known := all[r.To]; s.Listen.Text != "" && r.To != s.Name && (len(known) == 0 || known[len(known)-1] != s) {
+				all[r.To] = append(known, s)
+			}
+		}
+	}
+	return all
+}
+
+// routesAllAway reports whether no client is left for the service's own servers.
+func (s *setting) routesAllAway() bool {
+	if s.Listen.Text == "" || s.Routes["*"].To == "" || len(s.entries()) > 0 {
+		return false
+	}
+	for _, r := range s.Routes {
+		if r.To == s.Name {
+			return false
+		}
+	}
+	return true
+}
+
+// forwards reports whether the service leads clients to servers of its own. One that has nothing else
+// for its clients is taken to get its servers later, by commands.
+func (s *setting) forwards() bool {
+	return s.Abuse != nil || !s.routesAllAway() && (s.Emergency != nil || !s.Serverless())
+}
+
+// isRepeated reports whether the setting stands on the wrong side of a route, but also on the right
+// one, so that the clients get what it says.
+func (s *setting) isRepeated(d *declaration) bool {
+	return d.side == atListener && s.Listen.Text == "" && s.isSameIn(s.entries()) ||
+		d.side == atServers && !s.forwards() && s.isSameIn(s.targets())
+}
+
+// whyIdle returns what follows the keyword in the report; empty: the setting acts.
+func (s *setting) whyIdle(d *declaration) string {
+	for _, unmet := range slices.Concat([]need{onItsSide(d.side), itsEngine}, d.needs) {
+		if why := unmet(s); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+func onItsSide(side side) need {
+	return func(s *setting) string {
+		reached := len(s.listeners()) > 0 || !s.all.Listening() // a file without any listener has its own error
+		switch {
+		case side == anywhere:
+		case !reached && s.Name == state.DefaultService && !s.HasServers():
+			return "has no effect outside a service: put it below a `service` line, or below `defaults`"
+		case !reached && (side != atServers || !s.HasServers()):
+			return "has no effect without listen or a route to this service"
+		case side == atListener && s.Listen.Text == "" && len(s.entries()) > 0:
+			return "has no effect without listen" + belongsIn(s.entries())
+		case side == atServers && !s.HasServers() && !s.forwards():
+			return "has no effect without servers" + belongsIn(s.targets())
+		}
+		return ""
+	}
+}
+
+// belongsIn names the services in which a line would act.
+func belongsIn(services []*state.Service) string {
+	const some = 3
+	var names []string
+	for _, s := range services {
+		names = append(names, s.Name)
+	}
+	switch {
+	case len(names) == 0:
+		return ""
+	case len(names) == 1:
+		return ": it belongs in service " + names[0]
+	case len(names) > some:
+		names = append(names[:some], "others")
+	}
+	return ": it belongs in the services " + textfmt.And(names)
+}
+
+// itsEngine is a need of every keyword. The table of options in package state declares it.
+func itsEngine(s *setting) string {
+	for _, o := range s.options() {
+		switch e := s.Engine(); {
+		case o.Global(), o.HonouredBy(e), !s.differs(o):
+		case e == state.EngineDirect:
+			return "has no effect with dsr_if"
+		case o.HonouredBy(state.EngineStreams):
+			return "has no effect with protocol udp"
+		case o.HonouredBy(state.EngineDatagrams):
+			return "has no effect without protocol udp"
+		default:
+			return "has no effect without dsr_if"
+		}
+	}
+	return ""
+}
+
+// required reports the settings of a service that lack what they require. It needs no statements, so
+// it also judges commands.
+func (c *checks) required(service *state.Service) {
+	for _, k := range table {
+		for _, unmet := range declarations[k.Name].requires {
+			s := setting{service, k.Name, c}
+			if why := unmet(&s); why != "" && s.isOn() {
+				c.errorf(position{s.Name, s.word, 0}, "%s %s", s.word, why)
+				break
+			}
+		}
+	}
+}
+
+// A verdict is about a line of a file, which may have a copy in each of several services.
+type verdict struct {
+	line   *Statement
+	why    string // as for the first copy; empty: a copy acts
+	guards bool
+}
+
+// lineKey is the same for the copies of a line. `write` saves a line of `defaults` in each service.
+type lineKey struct {
+	Pos
+	text string
+}
+
+// idleLines returns the findings about the lines that act nowhere, and marks each idle setting, so that
+// it gets no other warning.
+func (c *checks) idleLines(statements []Statement) (all Report) {
+	if c.broken { // the dropped line may be the one that is needed
+		return nil
+	}
+	var verdicts []*verdict
+	byLine := map[lineKey]*verdict{}
+	for _, line := range linesInForce(statements) {
+		v := c.judge(line)
+		key := lineKey{line.Pos, line.canonical()}
+		if line.generated && line.Keyword.canBeDefault() {
+			key.Pos = Pos{}
+		} else if !line.inherited {
+			key.text += " " + line.Service // options have no line numbers
+		}
+		switch first := byLine[key]; {
+		case v == nil:
+		case first == nil:
+			verdicts, byLine[key] = append(verdicts, v), v
+		case v.why == "":
+			first.why = ""
+		}
+	}
+	for _, v := range append(verdicts, unusedDefaults(statements)...) {
+		if v.why != "" {
+			all = append(all, c.idleFinding(v))
+		}
+	}
+	return all
+}
+
+// linesInForce returns one statement for each setting that the statements turn on: the last, or of a
+// service's servers the first.
+func linesInForce(statements []Statement) (all []*Statement) {
+	index := map[position]int{}
+	for i := range statements {
+		s := &statements[i]
+		if d := declarations[s.Keyword.Name]; d.side == anywhere && len(d.needs) == 0 || s.AsksValue() {
+			continue
+		}
+		if s.Keyword.noEffect != nil && s.Keyword.noEffect(s) != "" {
+			continue // it has its own warning
+		}
+		if j, known := index[s.subject()]; !known {
+			index[s.subject()], all = len(all), append(all, s)
+		} else if s.Keyword.Name != "server" {
+			all[j] = s
+		}
+	}
+	return slices.DeleteFunc(all, func(s *Statement) bool { return s.No })
+}
+
+// judge returns the verdict on a statement in its own service; nil if it asks for nothing new.
+func (c *checks) judge(line *Statement) *verdict {
+	s, d := setting{c.View.Service(line.Service), line.Keyword.Name, c}, declarations[line.Keyword.Name]
+	if !line.Keyword.PerService {
+		s.Service = serviceOr(c.View, state.DefaultService)
+	}
+	if s.Service == nil || !s.isOn() || s.isRepeated(&d) {
+		return nil
+	}
+	v := &verdict{line, s.whyIdle(&d), d.guards}
+	if v.why == "" {
+		return v
+	}
+	if at := line.subject(); s.word != "server" { // the first server's own faults still count
+		c.ineffective[at] = true
+		for _, spelled := range spelledBy[s.word] {
+			c.ineffective[position{at.service, spelled, 0}] = true
+		}
+	}
+	if s.word == "route" {
+		v.guards = c.restrictsMore(c.View.Service(line.Args[1].Text), s.Service)
+	}
+	return v
+}
+
+// restrictsMore reports whether service to refuses clients that would get through in the other one.
+func (c *checks) restrictsMore(to, other *state.Service) bool {
+	if to == nil {
+		return false
+	}
+	for word, d := range declarations {
+		if s := (setting{to, word, c}); d.guards && d.side == atClients && s.isOn() && !s.isSameIn([]*state.Service{other}) {
+			return true
+		}
+	}
+	return refusesAll(to)
+}
+
+// unusedDefaults returns the verdicts on the lines of each `defaults` that no service follows.
+func unusedDefaults(statements []Statement) (all []*verdict) {
+	for i := range statements {
+		for _, line := range statements[i].unusedDefaults {
+			line.inherited = true
+			if !line.No {
+				all = append(all, &verdict{&line, "has no effect: no new service follows", declarations[line.Keyword.Name].guards})
+			}
+		}
+	}
+	return all
+}
+
+func (c *checks) idleFinding(v *verdict) Finding {
+	at := v.line.subject()
+	if !strings.HasPrefix(at.word, "route ") {
+		at.word = v.line.Keyword.Name
+	}
+	what := inService(at.service, at.word+" "+v.why)
+	if v.line.inherited {
+		what = "defaults: " + at.word + " " + v.why
+	}
+	pos := v.line.Pos
+	return Finding{File: pos.File, Line: pos.Line, Column: pos.Column, Severity: c.idleSeverity(v.guards), What: what, Idle: true}
+}
+
+// idleSeverity returns how bad it is that a line does not act.
+func (c *checks) idleSeverity(guards bool) string {
+	if guards && c.hasEdition && !c.Starting {
+		return SeverityError
+	}
+	return SeverityWarning
+}
+
+// addIdle adds the findings of idleLines, except for lines that have an error already.
+func (c *checks) addIdle(idle Report) {
+	wrong := map[Pos]bool{}
+	for _, f := range c.findings {
+		if f.Severity == SeverityError {
+			wrong[Pos{f.File, f.Line, f.Column}] = true
+		}
+	}
+	c.findings = append(c.findings, slices.DeleteFunc(idle, func(f Finding) bool { return wrong[Pos{f.File, f.Line, f.Column}] })...)
+}

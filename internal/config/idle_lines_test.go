@@ -1,0 +1,162 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"pen/state"
+)
+
+func TestOptionsThatTheEngineIgnoresAreWarnedAbout(t *testing.T) {
+	const (
+		direct = " has no effect with dsr_if"
+		udp    = " has no effect with protocol udp"
+	)
+	for text, want := range map[string][]string{
+		"dsr_if eth0\nhttp\nproxy_out v2\nidle_timeout 30":        {"http" + direct, "proxy_out" + direct, "idle_timeout" + direct},
+		"dsr_if eth0\nserver 0 backup":                            nil,
+		"dsr_if eth0\nserver 0 backup sticky":                     {"server 0: sticky" + direct + ": connections to a backup are reset when a preferred server is back; remove sticky, or dsr_if to keep them"},
+		"dsr_if eth0\nprotocol udp\nqueue 5":                      {"queue" + direct},
+		"dsr_if eth0\nroundrobin\nhealth tcp\nslow_start 9":       nil,
+		"dsr_if eth0\nconn_max auto\nclients_max 100000\nno http": nil,
+		"protocol udp\nkeepalive\nproxy_out v2\nidle_timeout 30":  {"keepalive" + udp},
+		"protocol udp\nhttp_forwarded keep":                       {"http_forwarded" + udp}, // and not also "without http"
+		"udp_dns":                                                 {"udp_dns has no effect without protocol udp"},
+		"acl lb permit 10.0.0.0/8\ntarpit_acl lb":                 {"tarpit_acl has no effect without dsr_if"},
+		"http\nproxy_out v2\nidle_timeout 30\nkeepalive":          nil,
+	} {
+		statements := read(t, "listen 10.0.0.10:80\nserver 0 address 10.0.0.21 port 80\n"+text+"\n")
+		var got []string
+		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+			if got = append(got, f.What); f.Severity != SeverityWarning || f.Line < 3 {
+				t.Errorf("%q: got %v, want a warning at the line of its keyword", text, f)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%q:\ngot  %q\nwant %q", text, got, want)
+		}
+	}
+}
+
+func TestEveryOptionIsWritten(t *testing.T) {
+	s := &state.Service{Name: state.DefaultService, Settings: state.Defaults()}
+	s.Listen.Text = "80"
+	lines := append(serviceLines(s), globalLines(state.New().View())...)
+	for _, o := range state.Options() {
+		if !slices.ContainsFunc(lines, func(l settingLine) bool { return strings.TrimPrefix(l.subject, s.Name+"/") == o.String() }) {
+			t.Errorf("write has no line for %v: add it to extensionOptions", o)
+		}
+	}
+}
+
+func TestEverySettingDeclaresWhatItNeeds(t *testing.T) {
+	for _, k := range table {
+		isSetting := !k.isCommand && (k.Kind == KindReplicated || k.Kind == KindLocal)
+		if _, declared := declarations[k.Name]; isSetting && !declared {
+			t.Errorf("%s has no declaration in keyword_needs.go", k.Name)
+		}
+		if d := declarations[k.Name]; isSetting && k.Name != "listen" && k.PerService != (d.side != anywhere) {
+			t.Errorf("%s: a keyword has a side if, and only if, it is about a service", k.Name)
+		}
+	}
+	for word := range declarations {
+		if Lookup(word) == nil {
+			t.Errorf("%s is declared, and is no keyword", word)
+		}
+	}
+}
+
+// findingsOf returns the report on a file whose lines are separated by "; ".
+func findingsOf(t *testing.T, c Checker, text string) (all []string, r Report) {
+	t.Helper()
+	statements := read(t, strings.ReplaceAll(text, "; ", "\n"))
+	r = c.Examine(plan(t, statements), statements)
+	for _, f := range r {
+		all = append(all, fmt.Sprintf("%d %s", f.Line, f.What))
+	}
+	return all, r
+}
+
+func TestLinesThatCannotAct(t *testing.T) {
+	const (
+		office  = "acl office permit 10.9.0.0/16; "
+		front   = "service front; listen 80; http; route * shop; "
+		shop    = "service shop; server a 10.0.0.1:80; "
+		site    = "service site; listen 443; http; server a 10.0.0.1:80; "
+		closed  = "service closed; respond 403"
+		plain   = "service plain; listen 80; http; "
+		because = ", since a client takes only one: add `route "
+	)
+	for _, c := range []struct {
+		text, want string // want begins the only finding
+		guards     bool
+	}{
+		{office + "client_acl office; " + site, "2 client_acl has no effect outside a service", true},
+		{"timeout 9; " + site, "1 timeout has no effect outside a service", false},
+		{front + "ssl_servers verify; " + shop, "5 service front: ssl_servers has no effect without servers: it belongs in service shop", true},
+		{front + "ssl_servers verify; " + shop + "ssl_servers verify", "", false},
+		{front + "health tcp; " + shop, "5 service front: health has no effect without servers", false},
+		{front + "sticky cookie a; " + shop, "5 service front: sticky has no effect without servers", false},
+		{front + "idle_timeout 9; " + shop, "5 service front: idle_timeout has no effect on routed clients: it belongs in service shop", false},
+		{front + "emergency 10.0.0.9:80; " + shop, "5 service front: emergency has no effect, because route * sends all clients to service shop", false},
+		{front + "server a 10.0.0.2:80; server b 10.0.0.3:80; " + shop, "5 service front: server has no effect, because route *", false},
+		{office + front + "response_timeout 9; client_acl office; request_rate 1/1; header request remove A; " + shop, "", false},
+		{office + front + shop + "proxy_in office", "8 service shop: proxy_in has no effect without listen: it belongs in service front", true},
+		{office + front + "proxy_in office; " + shop + "proxy_in office", "", false},
+		{front + shop + "ssl_certificate /a.pem", "7 service shop: ssl_certificate has no effect without listen", true},
+		{front + shop + "http; http_reuse; sticky cookie a; maintenance", "", false},
+		{site + shop, "6 service shop: server has no effect without listen or a route to this service", false},
+		{site + closed, "6 service closed: respond has no effect without listen or a route", false},
+		{site + "ssl_option no_tlsv1.2", "5 service site: ssl_option has no effect without ssl_certificate", true},
+		{site + "ssl_alpn http/1.1; ssl_servers off; no proxy_in", "", false},
+		{site + "health_rise 3; health_rise 1", "6 service site: health_rise is set twice", false},
+		{site + "route */a gone; service gone; redirect to /; health tcp", "8 service gone: health has no effect without servers", false},
+		{office + "listen /run/a; server a 10.0.0.1:80; client_acl office", "4 client_acl has no effect on a Unix socket", true},
+		{"listen 10.0.0.9:80; dsr_if eth0; server a 10.0.0.1:80; client_rate 1/1", "4 client_rate has no effect with dsr_if", true},
+		{"listen 80; ssl_servers verify", "1 no servers", false}, // commands may add them
+
+		{"defaults; health tcp; ssl_servers verify; http_reuse; " + front + shop, "", false},
+		{"defaults; keepalive; service a; listen 53; protocol udp; server a 10.0.0.1:53; " + site, "", false},
+		{"defaults; ssl_client_certificate require; " + front + shop, "2 defaults: ssl_client_certificate has no effect without ssl_certificate", true},
+		{office + site + "defaults; client_acl office", "7 defaults: client_acl has no effect: no new service follows", true},
+		{"defaults; timeout 9; defaults; timeout 8; " + site, "2 defaults: timeout has no effect: no new service follows", false},
+		{generated + "now; " + front + "health tcp; " + shop + "health tcp; service more; listen 81; http; redirect https; health tcp", "", false},
+
+		{front + shop + "http; route */admin closed; " + closed, "8 service shop: route */admin has no effect without listen: it belongs in service front", true},
+		{plain + "route * site; " + site + "route */admin closed; " + closed, "4 service plain: route * skips route */admin of service site" + because + "*/admin closed`", true},
+		{plain + "route a.test site; " + site + "route */admin closed; " + closed, "4 service plain: route a.test skips route */admin of service site" + because + "a.test/admin closed`", true},
+		{plain + "route */app site; " + site + "route */*.env closed; " + closed, "4 service plain: route */app skips route */*.env of service site" + because + "*/app/*.env closed`", true},
+		{plain + "route * site; " + site + "route a.test shop; " + shop, "4 service plain: route * skips route a.test of service site" + because + "a.test shop`", false},
+		{plain + "route * site; route */admin closed; " + site + "route */admin closed; " + closed, "", false},
+		{plain + "route * site; route */admin site; " + site + "route */admin closed; " + closed, "", false},
+		{plain + "route */app site; route a.test site; " + site + "route b.test/admin closed; " + closed, "", false},
+		{plain + "route a.test site; " + site + "route * closed; route a.test site; " + closed, "", false},
+	} {
+		got, report := findingsOf(t, Checker{}, c.text)
+		if c.want == "" && got != nil || c.want != "" && (len(got) == 0 || !strings.HasPrefix(got[0], c.want)) || !report.OK() {
+			t.Errorf("%s:\ngot  %q\nwant %q as a warning", c.text, got, c.want)
+		}
+		if len(got) > 1 && !strings.Contains(got[1], "closed: respond has no effect") { // which follows from the first
+			t.Errorf("%s: got %q, want one finding", c.text, got)
+		}
+		if strings.HasPrefix(c.text, generated) {
+			continue
+		}
+		if got, report := findingsOf(t, Checker{}, Edition+"; "+c.text); report.OK() == c.guards {
+			t.Errorf("%s: with the edition got %q, want an error: %t", c.text, got, c.guards)
+		}
+		if got, report := findingsOf(t, Checker{Starting: true}, Edition+"; "+c.text); !report.OK() {
+			t.Errorf("%s: a start is refused: %q", c.text, got)
+		}
+	}
+}
+
+// What a keyword requires is an error wherever the setting comes from.
+func TestRequirementsNeedNoStatements(t *testing.T) {
+	p := plan(t, read(t, "defaults\nrequest_rate 1/1\nservice a\nlisten 80\nserver a 10.0.0.1:80\nservice b\nlisten 81\nhttp\nserver a 10.0.0.1:80\n"))
+	if r := (Checker{Starting: true}).Examine(p, nil); len(r) != 1 || r.OK() || !strings.HasPrefix(r[0].What, "service a: request_rate needs http") {
+		t.Errorf("got %v", r)
+	}
+}

@@ -1,0 +1,230 @@
+package config
+
+import (
+	"slices"
+	"strings"
+
+	"pen/internal/health"
+	"pen/state"
+)
+
+// declarations say what each setting needs in order to act; see idle_lines.go. Every keyword that is a
+// setting has one. A new guard, or a new need of one, refuses files that the edition has accepted, so
+// it is only for a new keyword or a new edition.
+var declarations = byKeyword(map[string]declaration{
+	// At the listener.
+	"accept_max backlog dsr_if dummy route tarpit_acl udp_dns": {side: atListener},
+	"serve_standby":  {side: atListener, needs: []need{withHolder}},
+	"http_forwarded": {side: atListener, needs: []need{withOwnHTTP}},
+	"acme_dir":       {side: atListener, needs: []need{withOwnHTTP}},
+	"proxy_in":       {side: atListener, guards: true},
+	"client_from": {
+		side: atListener, guards: true, needs: []need{withAddresses},
+		requires: []need{fails("needs http; without it, use proxy_in", func(s *setting) bool { return s.Listen.Text != "" && lacksRequests(s) })},
+	},
+
+	// TLS to clients.
+	"acme ssl_certificate":      {side: atListener, guards: true},
+	"ssl_key ssl_ocsp_response": {side: atListener, guards: true, needs: []need{withCertificateFile}},
+	"ssl_crl_file":              {side: atListener, guards: true, needs: []need{withTLS, withClientCertificates}},
+	"ssl_alpn":                  {side: atListener, guards: true, needs: []need{withTLSOrHTTP}},
+	"ssl_ca_file ssl_ca_path ssl_ciphers ssl_client_certificate ssl_option ssl_sni_path": {side: atListener, guards: true, needs: []need{withTLS}},
+
+	// For each client, wherever it has arrived.
+	"abuse conn_max http protocol survive tcp_nodelay": {side: atClients},
+	"client_conn_max client_rate":                      {side: atClients, guards: true, needs: []need{withAddresses, withConnections}},
+	"client_acl":                                       {side: atClients, guards: true, needs: []need{withAddresses}},
+	"client_exempt_acl client_prefix":                  {side: atClients, needs: []need{withClientLimits}},
+	"idle_timeout":                                     {side: atClients, needs: []need{withOwnClients}},
+	"server discover emergency":                        {side: atClients, needs: []need{withClientsLeft}},
+
+	// For each request.
+	"error_page response_timeout": {side: atClients, needs: []need{withHTTP}},
+	"http_log":                    {side: atClients, needs: []need{withHTTP, withAccessLog}},
+	"respond":                     {side: atClients, requires: []need{fails("needs http", lacksRequests)}},
+	"header":                      {side: atClients, requires: []need{fails("needs http", lacksRequests)}},
+	"redirect":                    {side: atClients, requires: []need{fails("needs http", redirectLacksRequests)}},
+	"maintenance": {
+		side: atClients, guards: true,
+		requires: []need{fails("needs http; without it, set the servers to state maint", lacksRequests)},
+	},
+	"request_rate": {
+		side: atClients, guards: true, needs: []need{withAddresses},
+		requires: []need{fails("needs http; without it, use client_rate", lacksRequests)},
+	},
+
+	// The choice of a server, and the connection to it.
+	"balance hash leastconn prio roundrobin weight weighted_roundrobin":   {side: atServers},
+	"blacklist clients_max follow retries slow_start stubborn tracking":   {side: atServers},
+	"idlers keepalive pending_max proxy_out source tcp_fastclose timeout": {side: atServers},
+	"health on_down transparent":                                          {side: atServers},
+	"sticky cookie":                                                       {side: atServers, needs: []need{withHTTPForCookie}},
+	"cookie_attributes":                                                   {side: atServers, needs: []need{withCookie}},
+	"http_reuse":                                                          {side: atServers, needs: []need{withHTTP}},
+	"queue":                                                               {side: atServers, needs: []need{withServerLimit}},
+	"queue_timeout":                                                       {side: atServers, needs: []need{withQueue}},
+	"resolve":                                                             {side: atServers, needs: []need{withHostNames}},
+	"discover_keep":                                                       {side: atServers, needs: []need{withDiscovery}},
+	"on_down_after":                                                       {side: atServers, needs: []need{withOnDown}},
+
+	// TLS to servers.
+	"ssl_servers":         {side: atServers, guards: true, needs: []need{withClientsLeft}},
+	"ssl_servers_name":    {side: atServers, guards: true, needs: []need{withServerTLS}},
+	"ssl_servers_ca_file": {side: atServers, guards: true, needs: []need{withServerTLS, withVerifiedServers}},
+
+	// Health checks.
+	"health_all_down health_fall health_fast_interval health_interval": {side: atServers, needs: []need{withHealth}},
+	"health_port health_rise health_timeout single_primary":            {side: atServers, needs: []need{withHealth}},
+	"health_host":          {side: atServers, needs: []need{withHealth, withCheck("http", "https", "tls")}},
+	"health_database":      {side: atServers, needs: []need{withHealth, withCheck("postgres")}},
+	"health_password_file": {side: atServers, needs: []need{withHealth, withLogin}},
+	"health_user":          {side: atServers, needs: []need{withHealth, withLogin, withPasswordForRedis}},
+
+	// Settings of no service.
+	"acme_dns_key_file":               {needs: []need{withDNSUpdates}},
+	"acme_dns_delay acme_dns_domains": {needs: []need{withACMEDNS}},
+	"notify_run_as":                   {needs: []need{withNotify}},
+	"track_run_as":                    {needs: []need{withTrack, withTrackedProgram}},
+	"track_password_file track_user":  {needs: []need{withTrack, withTrackedLogin}},
+	"track_all_down track_expect track_fall track_fast_interval track_host track_interval track_rise track_timeout": {needs: []need{withTrack}},
+
+	// These need nothing, or something that may be in the node's other file or come by a command.
+	"listen service acl control_acl geoip_db drain_timeout transfer_drain":          {},
+	"acme_account acme_ca_file acme_dns acme_eab_file acme_server":                  {},
+	"abort_on_error access_log access_log_format ascii debug log web_stats":         {},
+	"allow_exit allow_local chroot data_dir foreground pid_file stored_config user": {},
+	"control control_anonymous control_tokens metrics web web_certificate":          {},
+	"announce anycast cluster cluster_key gateway notify notify_servers":            {},
+	"peers preempt quorum_loss self timing track vip":                               {},
+})
+
+func byKeyword(rows map[string]declaration) map[string]declaration {
+	all := map[string]declaration{}
+	for words, d := range rows {
+		for word := range strings.FieldsSeq(words) {
+			if _, twice := all[word]; twice {
+				panic("config: two declarations of " + word)
+			}
+			all[word] = d
+		}
+	}
+	return all
+}
+
+// fails builds a need that is not met if the condition holds.
+func fails(why string, condition func(*setting) bool) need {
+	return func(s *setting) string {
+		if condition(s) {
+			return why
+		}
+		return ""
+	}
+}
+
+// with builds the need for another setting.
+func with(what string, has func(*setting) bool) need {
+	return fails("has no effect without "+what, func(s *setting) bool { return !has(s) })
+}
+
+var (
+	withHolder = with("a vip: no node stands by", func(s *setting) bool { return s.all.Local.HasHolder() })
+
+	withOwnHTTP       = with("http", func(s *setting) bool { return s.HTTP.Heads })
+	withHTTP          = with("http", hasHTTP)
+	withHTTPForCookie = with("http", func(s *setting) bool { return s.HTTP.Cookie == "" || hasHTTP(s) })
+	withCookie        = with("cookie", func(s *setting) bool { return s.HTTP.Cookie != "" })
+	withAccessLog     = with("access_log", func(s *setting) bool { return s.all.Local.AccessLog != "" })
+
+	withTLS                = with("ssl_certificate", func(s *setting) bool { return s.TLS.Enabled() })
+	withTLSOrHTTP          = with("ssl_certificate", func(s *setting) bool { return s.TLS.Enabled() || s.HTTP.Heads })
+	withCertificateFile    = with("ssl_certificate", func(s *setting) bool { return s.TLS.Certificate != "" })
+	withClientCertificates = with("ssl_client_certificate", func(s *setting) bool { return s.TLS.Client != state.ClientCertificateOff })
+	withServerTLS          = with("ssl_servers", func(s *setting) bool { return s.ServerTLS.Mode != state.ServerTLSOff })
+	withVerifiedServers    = with("ssl_servers verify", func(s *setting) bool { return s.ServerTLS.Mode == state.ServerTLSVerify })
+
+	withClientLimits = with("client_conn_max and client_rate", func(s *setting) bool { return s.ClientLimits.Any() || s.ClientLimits.Requests.N > 0 })
+	withConnections  = fails("has no effect in a service that only answers routed requests: use request_rate", func(s *setting) bool {
+		return s.Listen.Text == "" && s.HTTP.AnswersAll()
+	})
+	withAddresses = fails("has no effect on a Unix socket, whose clients have no address", func(s *setting) bool {
+		return !s.someListener(func(l *state.Service) bool { return l.Listen.Path() == "" || !l.ProxyIn.None() })
+	})
+
+	withQueue       = with("queue", func(s *setting) bool { return s.Queue.Places > 0 })
+	withDiscovery   = with("discover", func(s *setting) bool { return len(s.Discoveries) > 0 })
+	withOnDown      = with("on_down close or reset", func(s *setting) bool { return s.OnDown != state.OnDownKeep })
+	withServerLimit = fails("has no effect: no server has a max, so none is ever full", func(s *setting) bool { return !hasServerLimit(s.Service) })
+	withHostNames   = fails("has no effect: no server is given by a name", func(s *setting) bool { return !hasHostNames(s.Service) })
+
+	withHealth           = with("health", func(s *setting) bool { return checkOf(s.Service) != nil })
+	withLogin            = with("health mysql, postgres or redis", func(s *setting) bool { return checkOf(s.Service).LogsIn() })
+	withPasswordForRedis = with("health_password_file", func(s *setting) bool { return checkName(s.Service) != "redis" || s.Health.PasswordFile != "" })
+
+	withACMEDNS    = with("acme_dns", func(s *setting) bool { return s.all.View.Global.ACME.DNS != state.DNSProvider{} })
+	withDNSUpdates = with("acme_dns rfc2136", func(s *setting) bool { return s.all.View.Global.ACME.DNS.Host != "" })
+
+	withNotify         = with("notify", func(s *setting) bool { return s.all.Local.Notify != "" })
+	withTrack          = with("track", someTrack(func(Track) bool { return true }))
+	withTrackedProgram = with("track exec", someTrack(func(t Track) bool { return t.Program() != "" }))
+	withTrackedLogin   = with("a mysql, postgres or redis check", someTrack(func(t Track) bool {
+		check, err := health.ParseText(t.Check)
+		return err == nil && check.LogsIn()
+	}))
+)
+
+// someListener reports whether clients come through a listener that fits. That is assumed of a service
+// that nothing leads to yet.
+func (s *setting) someListener(fits func(*state.Service) bool) bool {
+	all := s.listeners()
+	return len(all) == 0 || slices.ContainsFunc(all, fits)
+}
+
+func hasHTTP(s *setting) bool {
+	return s.someListener(func(l *state.Service) bool { return l.HTTP.Heads })
+}
+
+// lacksRequests reports whether clients come to the service without being parsed as HTTP.
+func lacksRequests(s *setting) bool {
+	if s.Listen.Text != "" {
+		return !s.HTTP.Heads || !connects(s.Service)
+	}
+	return slices.ContainsFunc(s.entries(), func(from *state.Service) bool { return !from.HTTP.Heads })
+}
+
+func redirectLacksRequests(s *setting) bool {
+	if s.HTTP.RedirectPort != 0 {
+		return s.Listen.Text != "" && !s.HTTP.Heads
+	}
+	return lacksRequests(s)
+}
+
+func withClientsLeft(s *setting) string {
+	if !s.routesAllAway() {
+		return ""
+	}
+	return "has no effect, because route * sends all clients to service " + s.Routes["*"].To
+}
+
+// withOwnClients is for a setting that the target of a route does not inherit.
+func withOwnClients(s *setting) string {
+	if s.forwards() {
+		return ""
+	}
+	if lacking := slices.DeleteFunc(s.targets(), func(to *state.Service) bool { return (&setting{to, s.word, s.all}).isOn() }); len(lacking) > 0 {
+		return "has no effect on routed clients" + belongsIn(lacking)
+	}
+	return ""
+}
+
+func withCheck(names ...string) need {
+	return func(s *setting) string {
+		if name := checkName(s.Service); !slices.Contains(names, name) {
+			return "has no effect on health " + name
+		}
+		return ""
+	}
+}
+
+func someTrack(fits func(Track) bool) func(*setting) bool {
+	return func(s *setting) bool { return slices.ContainsFunc(s.all.Local.Tracking.Tracks, fits) }
+}

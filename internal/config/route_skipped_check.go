@@ -1,0 +1,92 @@
+package config
+
+import (
+	"strings"
+
+	"pen/state"
+)
+
+// A client takes one route. So where a route leads to a service that listens and has routes of its own,
+// those apply on only one of the two ports.
+
+// skippedRoutes reports a route of s that skips a route of its target, once for each target. A route
+// that protects something is named before the others.
+func (c *checks) skippedRoutes(s *state.Service) {
+	if s.Listen.Text == "" || len(s.Routes) == 0 {
+		return
+	}
+	var ours []parsedRoute
+	for _, to := range c.View.Reachable(s) {
+		if to.Name == s.Name || to.Listen.Text == "" || len(to.Routes) == 0 {
+			continue
+		}
+		if ours == nil {
+			ours = parseRoutes(s)
+		}
+		if skip := c.worstSkip(s, ours, to); skip != nil {
+			c.add(c.idleSeverity(skip.guards), position{s.Name, "route " + skip.by.pattern, 0},
+				"route %s skips route %s of service %s, since a client takes only one: add `route %s %v` here, or the same with service %[3]s if that is intended",
+				skip.by.pattern, skip.skipped.pattern, to.Name, skip.lacking, skip.skipped.Route)
+		}
+	}
+}
+
+type skippedRoute struct {
+	by, skipped parsedRoute
+	lacking     string // the pattern of the requests that match both
+	guards      bool
+}
+
+func (c *checks) worstSkip(s *state.Service, ours []parsedRoute, to *state.Service) (worst *skippedRoute) {
+	theirs := parseRoutes(to)
+	for _, by := range ours {
+		if by.To != to.Name {
+			continue
+		}
+		for i := range theirs {
+			skipped := &theirs[i]
+			lacking, skips := by.skips(skipped, s, to)
+			if !skips {
+				continue
+			}
+			if c.restrictsMore(c.View.Service(skipped.To), to) {
+				return &skippedRoute{by, *skipped, lacking, true}
+			}
+			if worst == nil {
+				worst = &skippedRoute{by, *skipped, lacking, false}
+			}
+		}
+	}
+	return worst
+}
+
+// skips reports whether r, a route of from, takes requests for which its target has the route other. It
+// returns their pattern. Requests that from names by a route of their own go where they are meant to.
+func (r *parsedRoute) skips(other *parsedRoute, from, to *state.Service) (pattern string, _ bool) {
+	name, path := other.name, other.path
+	switch {
+	case other.To == to.Name && !other.Strip:
+		return "", false
+	case state.NameMatches(other.name, r.name):
+		name = r.name
+	case !state.NameMatches(r.name, other.name) && !(strings.Contains(r.name, "*") && takesHostsFrom(other.name, r.name)):
+		return "", false
+	}
+	switch {
+	case encloses(other.path, r.path):
+		path = r.path
+	case !encloses(r.path, other.path) && other.path.Suffix == "":
+		return "", false
+	case !strings.HasPrefix(other.path.Prefix, r.path.Prefix): // such as /*.env below /app
+		if r.path.Kind != state.PathSegments || !strings.HasPrefix(r.path.Prefix, other.path.Prefix) {
+			return "", false
+		}
+		path.Prefix = r.path.Prefix + "/"
+	}
+	pattern = name + path.String()
+	decided := from.Routes[pattern].To != "" && pattern != "*" ||
+		name != r.name && from.Routes[name].To != "" ||
+		pattern != other.pattern && to.Routes[pattern].To != "" ||
+		name != other.name && to.Routes[name].To != ""
+	return pattern, !decided
+}

@@ -1,0 +1,45 @@
+package daemon
+
+import (
+	"strings"
+	"testing"
+
+	"pen/internal/config"
+)
+
+func TestTheEditionByClusterState(t *testing.T) {
+	for _, s := range []situation{single, quorum, survivor, mixed} {
+		t.Run(s.String(), func(t *testing.T) { inWorld(t, s, false, (*world).tryEdition) })
+	}
+}
+
+func (w *world) tryEdition() {
+	const (
+		implied = "tracking 3600\n"
+		idle    = "ssl_ciphers HIGH"
+		report  = "ssl_ciphers has no effect without ssl_certificate"
+	)
+	w.changeOver()
+	w.revises("apply -", w.site(baseSite, idle), "warning: site.conf:3:1: "+report, "revision 1\n")
+	w.revises("apply -", w.site(config.Edition, baseSite, idle), "error: site.conf:4:1: "+report)
+
+	reply := w.onSocket("apply -", w.site(config.Edition, baseSite))
+	w.wantIn("apply", reply, "+ "+implied, "revision 2\n")
+	if strings.Contains(reply, "+ drain_timeout 30\n") == (w.situation == single) {
+		w.t.Errorf("got %q, want drain_timeout only with a vip", reply)
+	}
+	if strings.Contains(reply, "before version 1.6.0") != (w.situation == mixed) {
+		w.t.Errorf("got %q, want a warning only beside an older node", reply)
+	}
+	w.await("the other nodes", func() bool {
+		replies := w.askOthers("tracking")
+		return w.situation == survivor || strings.Join(replies, "") == strings.Repeat("3600\n", len(replies))
+	})
+	w.replies("config", implied)
+	w.replies("diff", "no difference")
+	w.works("tracking 5")
+	w.replies("diff", "- "+implied)
+	w.works("revert")
+	w.revises("rollback", noUpload, "- "+implied, "revision 3\n")
+	w.revises("rollback", noUpload, "+ "+implied, "revision 4\n")
+}
