@@ -1,10 +1,16 @@
 package docs_test
 
 import (
+	"context"
+	"errors"
+	"net/netip"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"pen/internal/config"
 )
 
 func TestREADMELinksToEveryPage(t *testing.T) {
@@ -16,11 +22,12 @@ func TestREADMELinksToEveryPage(t *testing.T) {
 	}
 }
 
-// Without drain_timeout, restarting the holder loses requests. It has no effect with announce.
+// Without drain_timeout, which the edition implies, restarting the holder loses requests. It has no
+// effect with announce.
 func TestClusterExamplesHaveDrainTimeout(t *testing.T) {
 	check := func(file, text string) {
 		has := func(keyword string) bool { return strings.Contains("\n"+text, "\n"+keyword+" ") }
-		if has("peers") && has("vip") && !has("announce") && !strings.Contains(text, "drain_timeout ") {
+		if has("peers") && has("vip") && !has("announce") && !strings.Contains(text, "drain_timeout ") && !strings.Contains(text, config.Edition) {
 			t.Errorf("%s: this example lacks drain_timeout:\n%s", file, text)
 		}
 	}
@@ -35,6 +42,46 @@ func TestClusterExamplesHaveDrainTimeout(t *testing.T) {
 	}
 	for _, file := range projectFiles(t, ".conf") {
 		check(file, read(t, "../"+file))
+	}
+}
+
+func TestEveryRecipeHasTheEdition(t *testing.T) {
+	for _, text := range sections(read(t, "recipes.md"))[1:] {
+		if _, site := examplesByFile(text); len(site) != 1 || !strings.HasPrefix(site[0], config.Edition+"\n") {
+			t.Errorf("want one site.conf that begins with the edition in\n%s", text)
+		}
+	}
+}
+
+// TestEveryLineOfAnExampleActs checks each example that has a listener, with its section's lines for
+// pen.conf. Parts of a file are checked as if it had the edition.
+func TestEveryLineOfAnExampleActs(t *testing.T) {
+	const cluster = "cluster shop\npeers 10.0.0.11 10.0.0.12 10.0.0.13\nvip 10.0.0.10/24\n"
+	noLookup := func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }
+	found := 0
+	for _, page := range slices.DeleteFunc(pages(t), inReference) {
+		for _, text := range sections(read(t, page)) {
+			own, site := examplesByFile(text)
+			for _, example := range slices.DeleteFunc(site, func(e string) bool { return !strings.Contains("\n"+e, "\nlisten ") }) {
+				statements, err := config.ParseReader(page, strings.NewReader(config.Edition+"\n"+cluster+strings.Join(own, "")+example))
+				if err != nil {
+					t.Fatal(err)
+				}
+				plan, err := config.Planner{Resolve: noLookup, AllowUnresolved: true}.Plan(t.Context(), statements)
+				if err != nil {
+					t.Fatal(err)
+				}
+				found++
+				for _, f := range (config.Checker{}).Examine(plan, statements) {
+					if f.Idle || strings.Contains(f.What, "skips route") {
+						t.Errorf("%s: %s in\n%s", page, f.What, example)
+					}
+				}
+			}
+		}
+	}
+	if found < 25 {
+		t.Errorf("got %d examples, want 25 at least", found)
 	}
 }
 
