@@ -23,6 +23,7 @@ import (
 	"pen/proxy/internal/certs/certtest"
 	"pen/proxy/internal/http1"
 	"pen/state"
+	"pen/test/tier"
 )
 
 // withHTTP runs a test of HTTP on two loops.
@@ -325,20 +326,17 @@ func TestHTTPIdleClientsAreCheap(t *testing.T) {
 	}))
 	c := s.dial()
 	request, buf := []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n"), make([]byte, 4096)
-	var before, after runtime.MemStats
 	const n = 500
-	for i := range n + 10 {
-		if i == 10 {
-			runtime.ReadMemStats(&before)
+	got := tier.AllocsPerRun(t, 1, func() {
+		for range n {
+			c.Write(request)
+			if _, err := io.ReadFull(c, buf[:len(answer)]); err != nil {
+				t.Fatal(err)
+			}
 		}
-		c.Write(request)
-		if _, err := io.ReadFull(c, buf[:len(answer)]); err != nil {
-			t.Fatal(err)
-		}
-	}
-	runtime.ReadMemStats(&after)
-	if got := after.Mallocs - before.Mallocs; got > n/2 { // others in this process allocate now and then
-		t.Errorf("%d allocations for %d requests", got, n)
+	})
+	if got > n/2 { // others in this process allocate now and then
+		t.Errorf("%v allocations for %d requests", got, n)
 	}
 	if _, buffers := s.engine.buffersInUse(); buffers != 0 {
 		t.Errorf("%d buffers are held", buffers)
