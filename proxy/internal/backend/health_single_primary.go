@@ -17,6 +17,10 @@ import (
 // other. No failure ends it, since either server may just have stalled. Of a promoted replica and a
 // primary that never failed, either may be the right one, and both stay up.
 
+// doubtTime is how long a second primary is still a newcomer after it has seemed to become a replica. An
+// HTTP error or a failed program may as well come from its restart.
+const doubtTime = 5 * time.Minute
+
 // roleEvidence is what this node's checks have shown of a server's role. Service.judging guards it.
 type roleEvidence struct {
 	afterMaint bool      // no check has decided about it since maint
@@ -24,6 +28,7 @@ type roleEvidence struct {
 	aloneAt    time.Time // the end of a second primary's first pass at which all others were replicas
 	servedAt   time.Time // the start of the last check that it passed as a server that is up
 	declaredAt time.Time // the start of the last check that it answered as a replica
+	doubtedAt  time.Time // when it was last inferred to have turned from a second primary into a replica
 }
 
 // forgetRole drops the evidence about v, which this node does not watch.
@@ -65,6 +70,9 @@ func (cfg *serviceConfig) judgeFailure(v *Server, r health.Result) error {
 	}
 	if r.Down && cfg.check.MayBeReplica(reason) {
 		v.role.afterMaint = false
+		if health.IsKeptOut(v.downNow().Reason) && !health.WrongRole(reason) {
+			v.role.doubtedAt = time.Now()
+		}
 	} else if health.IsSecondPrimary(v.downNow().Reason) {
 		return health.FailedSecondPrimary(r.Err)
 	}
@@ -80,7 +88,10 @@ func (cfg *serviceConfig) judgePass(v *Server, old *state.Down) error {
 		return cfg.judgeNewcomer(v)
 	case health.IsSecondPrimary(old.Reason):
 		return cfg.judgeSecondPrimary(v)
-	case old.Reason == health.Admitted, cfg.check.MayBeReplica(old.Reason):
+	case old.Reason == health.Admitted:
+		return nil
+	case health.IsKeptOut(old.Reason), time.Since(v.role.doubtedAt) < doubtTime:
+	case cfg.check.MayBeReplica(old.Reason):
 		return nil
 	}
 	return cfg.judgeNewcomer(v)

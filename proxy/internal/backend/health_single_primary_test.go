@@ -142,6 +142,8 @@ func TestSinglePrimary(t *testing.T) {
 		{"it goes through maint", redis, stale + "A maint, B dead, 5s, A ready, 5s, up"},
 		{"it has been a replica", redis, stale + "A replica, 2s, B dead, A primary, 3s, up A"},
 		{"it has been a replica by HTTP", http, stale + "A replica, 3s, B dead, A primary, 3s, up A"},
+		{"it restarts with HTTP errors", http, stale + "A replica, 9s, A primary, 1s, up B, 5s, B dead, 5s, up"},
+		{"it has long been a replica by HTTP", http, stale + "A replica, 6m, A primary, 1s, up AB"},
 		{"the other becomes a replica", redis, stale + "B replica, 4s, up A"},
 		{"the other becomes a replica of a third", redis, stale + "B replica, 900ms, C primary, 9s, up C, C stalled, 9s, up"},
 		{"it is admitted", redis, stale + "B dead, 3s, A admit, 2s, up A, restart, 2s, up A, B primary, 5s, A stalled, 5s, up"},
@@ -216,5 +218,16 @@ func TestOneHTTPErrorDoesNotMakeASecondPrimaryAReplica(t *testing.T) {
 		if health.IsSecondPrimary(err.Error()) == fallen {
 			t.Errorf("health_fall reached %v: got %q", fallen, err)
 		}
+	}
+}
+
+// Any failure of a program may mean a replica, but a verdict of pen's own does not.
+func TestANewcomerThatAProgramChecksWaitsForItsVerdict(t *testing.T) {
+	w := newWorld(t, 2)
+	w.set(state.OptHealth, state.Text("exec /bin/true"))
+	w.Server(1).watched.Store(true)
+	waiting := &state.Down{Since: 1, Reason: health.ErrMaybeSecondPrimary.Error()}
+	if err := w.config.Load().judgePass(w.Server(0), waiting); !errors.Is(err, health.ErrMaybeSecondPrimary) {
+		t.Errorf("got %v, want %v", err, health.ErrMaybeSecondPrimary)
 	}
 }
