@@ -70,8 +70,7 @@ func (l *loop) onPausedEvent(c *conn, side int, events sock.Events) {
 // hasLeftItsRequest reports whether c is an HTTP client that has closed. It may have sent its request
 // again elsewhere. For a TCP client, EOF may be just the end of what it has to deliver.
 func (c *conn) hasLeftItsRequest() bool {
-	d := &c.half[clientSide]
-	return d.is(speaksHTTP) && d.is(peerEnded|readEnded)
+	return c.half[clientSide].is(speaksHTTP) && c.hasLeft()
 }
 
 func (l *loop) pauseDeadline(c *conn) tick {
@@ -144,12 +143,15 @@ func (l *loop) connectDeadline(c *conn) tick {
 
 // onConnectTimeout gives the server up, unless this node may be the one that is cut off.
 func (l *loop) onConnectTimeout(c *conn) {
-	if l.isStalled(c) {
+	switch {
+	case !l.isStalled(c):
+		l.connectFailed(c, syscall.ETIMEDOUT)
+	case !l.engine.leaseIsOver() && l.clientOf(c).hasLeft(): // its bytes would never be released
+		l.cutServer(c, ClientReset)
+	default:
 		l.closeServerHalf(c)
 		l.redial(c)
-		return
 	}
-	l.connectFailed(c, syscall.ETIMEDOUT)
 }
 
 // cancelConnect gives back the reservation at a server that c has not reached.
@@ -178,7 +180,7 @@ func (l *loop) onBacklogTimer(c *conn) {
 	l.connectNext(c)
 }
 
-// redial is dial for a connection in phaseNoFiles or phaseBacklogFull. Its timeout goes on.
+// redial tries the same server again. A wait for a descriptor or for the backlog keeps its timeout.
 func (l *loop) redial(c *conn) {
 	begun := c.lastActive
 	if !l.dial(c) {

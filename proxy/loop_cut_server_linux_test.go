@@ -1,13 +1,17 @@
 package proxy
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
+	"strings"
 	"syscall"
 	"testing"
 
 	"pen/proxy/internal/sock"
+	"pen/state"
 )
 
 // clog writes to c until data waits in the proxy, and returns what it has written.
@@ -93,4 +97,25 @@ func TestAFailedServersAnswersReachASlowClient(t *testing.T) {
 			t.Error("its answers are still kept")
 		}
 	})
+}
+
+// The client may have repeated the request elsewhere by the time that the server could get it.
+func TestARequestThatHasTimedOutIsNotDeliveredLater(t *testing.T) {
+	needNativeSockets(t)
+	accepted, done := make(chan duplex, 1), make(chan struct{})
+	s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) { accepted <- c; <-done }))
+	t.Cleanup(func() { close(done) })
+	s.apply(state.SetLevel{Level: state.NewestLevel})
+	s.set(state.OptHTTP, state.Bool(true))
+	s.set(state.OptResponseTimeout, state.Int(300))
+	client := s.dial()
+	defer client.Close()
+	const size = 160 << 10 // more than the server's kernel takes, but not more than both together
+	fmt.Fprintf(client, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", size, make([]byte, size))
+	if line, err := bufio.NewReader(client).ReadString('\n'); !strings.Contains(line, " 504 ") {
+		t.Fatalf("got %q, %v, want status 504", line, err)
+	}
+	if n, err := io.Copy(io.Discard, <-accepted); !errors.Is(err, syscall.ECONNRESET) || n >= size {
+		t.Errorf("the server got %d of %d bytes and %v, want a part and a reset", n, size, err)
+	}
 }

@@ -57,13 +57,14 @@ func (l *loop) refuseRequest(c *conn, f *frontend, why Cause) {
 }
 
 // sendLastAnswer sends a response of pen's own and then closes the connection, unless that is
-// keptAfterAnswer. A server that has received part of a request is reset.
+// keptAfterAnswer. A server that has not received the whole request is reset, so that the kernel
+// does not deliver it after the client has been told of its failure.
 func (l *loop) sendLastAnswer(c *conn, response ownResponse, to http1.Request) {
 	h, d, u := l.http.at(c.index), &c.half[clientSide], &c.half[serverSide]
 	l.setCause(c, response.cause)
 	response.report(c.client, c.server, l.now)
 	l.countTraffic(c)
-	if u.fd >= 0 && h.InRequest() {
+	if u.fd >= 0 && (h.InRequest() || d.pending != nil || sock.Unacked(u.fd) > 0) {
 		sock.ResetOnClose(u.fd)
 	}
 	l.closeServerHalf(c)

@@ -1,7 +1,5 @@
 package proxy
 
-import "pen/proxy/internal/sock"
-
 // timeResponse starts or stops the timer of response_timeout, after a turn of c. It runs while pen
 // waits for the server alone: the request is complete, or the server takes no more of it.
 func (l *loop) timeResponse(c *conn, h *httpState) {
@@ -28,9 +26,6 @@ func (l *loop) onResponseTimer(c *conn) bool {
 	if h.ackDue != 0 && !h.ackOverdue && l.isUnacknowledged(c, h) { // it may still turn out to be a failed connect
 		h.responseDue = l.tick + 1
 		return false
-	}
-	if c.half[clientSide].pending != nil {
-		sock.ResetOnClose(c.half[serverSide].fd) // its request is truncated
 	}
 	l.answerForServer(c, h, ownResponse{gatewayTimeout, c.frontend, ResponseTimeout, nil})
 	return true

@@ -2,8 +2,6 @@ package proxy
 
 import (
 	"context"
-	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -56,11 +54,7 @@ func (p *Proxy) mayHoldLocks(f *frontend) (all []*backend.Server) {
 	}
 	own := prober{p, f}.OwnNetworks()
 	for i := range sv.Servers {
-		v := f.backend.Server(i)
-		if v == nil || v.Conns() == 0 || v.Path() != "" {
-			continue
-		}
-		if a := plainAddrPort(v.Addr()).Addr(); !a.IsLoopback() && !slices.ContainsFunc(own, func(n netip.Prefix) bool { return n.Addr() == a }) {
+		if v := f.backend.Server(i); v != nil && v.Conns() > 0 && !v.IsLocal(own) {
 			all = append(all, v)
 		}
 	}

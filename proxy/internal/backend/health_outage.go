@@ -86,7 +86,7 @@ func (s *Service) possibleControls(suspects []*Server, own []netip.Prefix) []*Se
 	var first, last []*Server
 	remote := anyRemote(suspects, own)
 	for _, v := range slices.Concat(sound, failed, suspected) {
-		if remote && v.isLocal(own) {
+		if remote && v.IsLocal(own) {
 			last = append(last, v)
 		} else {
 			first = append(first, v)
@@ -97,7 +97,7 @@ func (s *Service) possibleControls(suspects []*Server, own []netip.Prefix) []*Se
 
 // showsNetwork reports whether the control's answers rule out a fault of the whole network.
 func (o *Outage) showsNetwork(own []netip.Prefix) bool {
-	return !o.control.isLocal(own) || !anyRemote(o.Suspects, own)
+	return !o.control.IsLocal(own) || !anyRemote(o.Suspects, own)
 }
 
 // allowForSwitch makes up for a control that shows nothing about the network, and reports whether
@@ -122,11 +122,11 @@ func (s *Service) gatewayHasAnswered(from time.Time) bool {
 }
 
 func anyRemote(servers []*Server, own []netip.Prefix) bool {
-	return slices.ContainsFunc(servers, func(v *Server) bool { return !v.isLocal(own) })
+	return slices.ContainsFunc(servers, func(v *Server) bool { return !v.IsLocal(own) })
 }
 
-// isLocal reports whether v is on this machine, which has the addresses in own.
-func (v *Server) isLocal(own []netip.Prefix) bool {
+// IsLocal reports whether v is on this machine, which has the addresses in own.
+func (v *Server) IsLocal(own []netip.Prefix) bool {
 	a := v.Addr().Addr().Unmap().WithZone("")
 	return v.Path() != "" || a.IsLoopback() || a.IsUnspecified() ||
 		slices.ContainsFunc(own, func(n netip.Prefix) bool { return n.Addr() == a })
