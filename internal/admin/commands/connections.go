@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"pen/internal/config"
 	"pen/proxy"
@@ -45,10 +47,7 @@ func (h *Handler) connections(ctx context.Context, r request) error {
 	}
 	others := h.askOthers(ctx, r, allServe)
 	if asked.Close {
-		n := h.Proxy.CloseLeftovers(leftover)
-		for _, s := range services {
-			n += h.Proxy.CloseConnections(s.Name, match)
-		}
+		n := h.closeConnections(services, match, leftover)
 		h.Log.Info("connections closed", asked.Of, asked.Which, "connections", n, "by", r.by)
 		fmt.Fprintf(r.w, "closed %d\n", n+others.closed)
 	} else {
@@ -57,6 +56,18 @@ func (h *Handler) connections(ctx context.Context, r request) error {
 	writeSilent(r.w, others.silent)
 	h.writeStandbyNote(r.w)
 	return nil
+}
+
+// closeConnections closes all services' connections at once, since each may wait for their last data.
+func (h *Handler) closeConnections(services []*state.Service, match, leftover func(*proxy.ConnStats) bool) int {
+	var closed atomic.Int64
+	var closing sync.WaitGroup
+	closing.Go(func() { closed.Add(int64(h.Proxy.CloseLeftovers(leftover))) })
+	for _, s := range services {
+		closing.Go(func() { closed.Add(int64(h.Proxy.CloseConnections(s.Name, match))) })
+	}
+	closing.Wait()
+	return int(closed.Load())
 }
 
 func (h *Handler) writeConnections(r request, services []*state.Service, match, leftover func(*proxy.ConnStats) bool, others otherReplies) {

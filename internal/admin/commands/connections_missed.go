@@ -14,6 +14,8 @@ import (
 const (
 	askCloses = "closes"
 	maxCloses = 1000
+	// closesSince is the state level of the first version that answers askCloses.
+	closesSince = 8
 )
 
 // closeLog has the latest commands that have closed connections. The zero value is empty.
@@ -83,9 +85,16 @@ func (h *Handler) RepeatCloses(ctx context.Context, since time.Time) error {
 			continue
 		}
 		var report closeReport
-		asking, cancel := context.WithTimeout(ctx, holderTimeout)
+		// Commands go to the holder, so its answer is needed. Others have some only if they have held since.
+		needed, timeout := m.Holding && m.StateVersion >= closesSince, holderTimeout
+		if needed {
+			timeout = othersTimeout
+		}
+		asking, cancel := context.WithTimeout(ctx, timeout)
 		err := h.queryJSON(asking, m.ID.String(), askCloses, &report)
-		if cancel(); err != nil { // 1.5.0 keeps no such log
+		if cancel(); err != nil && needed {
+			return fmt.Errorf("ask %s which connections it has closed: %w", s.nameOf(&s.Members[i]), err)
+		} else if err != nil {
 			h.Log.Debug("a node does not say which connections it has closed", "member", s.nameOf(&s.Members[i]), "err", err)
 			continue
 		}
