@@ -15,7 +15,7 @@ dirs_with = $$(git grep -lF $(1) -- '*_test.go' $(2) | sed 's,\(.*\)/.*,./\1,' |
 export CGO_ENABLED ?= 0
 export PREFIX DESTDIR
 # With -trimpath everywhere, the programs, the tests and every clone share their compiled packages.
-override GOFLAGS := $(filter-out -trimpath,$(or $(GOFLAGS),$(shell go env GOFLAGS 2>/dev/null))) -trimpath
+override GOFLAGS := $(filter-out -trimpath,$(or $(GOFLAGS),$(shell GOTOOLCHAIN=local go env GOFLAGS 2>/dev/null))) -trimpath
 export GOFLAGS
 
 .PHONY: build install uninstall demo try test test-root test-long lint vet peers fuzz bench chaos chaos-topologies simulate soak imports parity neighbours clean
