@@ -73,7 +73,7 @@ func TestEveryLineOfAnExampleActs(t *testing.T) {
 				}
 				found++
 				for _, f := range (config.Checker{}).Examine(plan, statements) {
-					if f.Idle || strings.Contains(f.What, "skips route") {
+					if f.Idle || f.AcrossRoute {
 						t.Errorf("%s: %s in\n%s", page, f.What, example)
 					}
 				}

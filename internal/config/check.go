@@ -22,7 +22,8 @@ type Finding struct {
 	Expected string `json:"expected,omitempty"`
 	Hint     string `json:"hint,omitempty"`
 
-	Idle bool `json:"-"` // it says that the line has no effect where it stands
+	Idle        bool `json:"-"` // it says that the line has no effect where it stands
+	AcrossRoute bool `json:"-"` // it says that a line acts, but not for clients that take a route
 }
 
 // The severities. With an error pen does not start, but see Checker.Starting.

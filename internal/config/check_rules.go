@@ -177,6 +177,8 @@ func (c *checks) services() {
 		c.routes(s)
 		c.closedRoutes(s)
 		c.skippedRoutes(s)
+		c.unencryptedTargets(s)
+		c.overriddenHeaders(s)
 		c.transparent(s)
 		c.survive(s)
 		c.serveStandby(s)

@@ -40,6 +40,12 @@ func editionOf(statements []Statement) *Statement {
 	return nil
 }
 
+// HasEdition reports whether the file at path has an edition, as far as it can be read.
+func HasEdition(path string) bool {
+	start, _ := ParseStart(path) // a file with errors still has its other statements
+	return editionOf(start.Statements) != nil
+}
+
 // FirstNewForm returns the first statement that versions before 1.6.0 cannot read although they can
 // serve its settings, so that no state level keeps it from them; nil if there is none.
 func FirstNewForm(statements []Statement) *Statement {

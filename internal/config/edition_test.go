@@ -41,6 +41,36 @@ func TestWhatTheEditionStandsFor(t *testing.T) {
 	}
 }
 
+func TestTheEditionsHeaderRulesAcrossARoute(t *testing.T) {
+	const (
+		front  = Edition + "; service front; listen 81; http; route * site; "
+		target = "service site; server a 10.0.0.1:80; "
+		site   = target + "listen 80; http; "
+		host   = "header request set X-Forwarded-Host $host"
+		begin  = "6 service front: service site listens, so the edition overrides "
+		add    = " there, also in requests from here: add "
+		risk   = " there, if the clients of its own listener may send that too"
+		all    = "no header request X-Real-IP; no header request X-Forwarded-Host; no header request Forwarded"
+	)
+	for _, c := range [][2]string{
+		{site, ""},
+		{host + "; " + target, ""},
+		{host + "; " + site, begin + "X-Forwarded-Host" + add + "`" + host + "` there"},
+		{host + "; " + site + host, ""},
+		{"header request set x-real-ip $client; " + site, ""},
+		{"no header request Forwarded; " + site, begin + "Forwarded" + add + "`no header request Forwarded`" + risk},
+		{"http_forwarded append; " + site, begin + "X-Real-IP, X-Forwarded-Host and Forwarded" + add +
+			"`no header request X-Real-IP`, `no header request X-Forwarded-Host` and `no header request Forwarded`" + risk},
+		{"http_forwarded append; " + site + all, ""},
+		{target + "no header request Forwarded", "8 service site: no header has no effect on the rules of a listening service: it belongs in service front"},
+	} {
+		got, report := findingsOf(t, Checker{}, front+c[0])
+		if strings.Join(got, "\n") != c[1] || !report.OK() {
+			t.Errorf("%s:\ngot  %q\nwant %q as a warning", c[0], got, c[1])
+		}
+	}
+}
+
 func TestOptionsOverrideTheEdition(t *testing.T) {
 	line, err := ParseArgs([]string{"-T", "60", "-H", "80", "10.0.0.1"})
 	if err != nil {

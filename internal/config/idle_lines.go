@@ -130,6 +130,12 @@ func (s *setting) forwards() bool {
 	return s.Abuse != nil || !s.routesAllAway() && (s.Emergency != nil || !s.Serverless())
 }
 
+// isParked reports whether the service is complete but gets no clients, like the spare half of a
+// blue/green pair. Its lines are not meant for another service, so nobody is admitted wrongly.
+func (s *setting) isParked() bool {
+	return s.Name != state.DefaultService && s.HasServers() && len(s.listeners()) == 0
+}
+
 // isRepeated reports whether the setting stands on the wrong side of a route, but also on the right
 // one, so that the clients get what it says.
 func (s *setting) isRepeated(d *declaration) bool {
@@ -218,7 +224,7 @@ func (c *checks) required(service *state.Service) {
 // A verdict is about a line of a file, which may have a copy in each of several services.
 type verdict struct {
 	line   *Statement
-	why    string // as for the first copy; empty: a copy acts
+	why    string // as for the first of the worst copies; empty: a copy acts
 	guards bool
 }
 
@@ -250,9 +256,11 @@ func (c *checks) idleLines(statements []Statement) (all Report) {
 			verdicts, byLine[key] = append(verdicts, v), v
 		case v.why == "":
 			first.why = ""
+		case v.guards && !first.guards && first.why != "":
+			*first = *v
 		}
 	}
-	for _, v := range append(verdicts, unusedDefaults(statements)...) {
+	for _, v := range slices.Concat(verdicts, unusedDefaults(statements), c.misplacedNoHeaders(statements)) {
 		if v.why != "" {
 			all = append(all, c.idleFinding(v))
 		}
@@ -303,6 +311,7 @@ func (c *checks) judge(line *Statement) *verdict {
 	if s.word == "route" {
 		v.guards = c.restrictsMore(c.View.Service(line.Args[1].Text), s.Service)
 	}
+	v.guards = v.guards && !s.isParked()
 	return v
 }
 
@@ -332,10 +341,35 @@ func unusedDefaults(statements []Statement) (all []*verdict) {
 	return all
 }
 
+// misplacedNoHeaders returns the verdicts on each `no header` in a route's target that has no rule to
+// delete, while a service in front of it has one.
+func (c *checks) misplacedNoHeaders(statements []Statement) (all []*verdict) {
+	ruled := map[position]bool{}
+	for i := range statements {
+		line := &statements[i]
+		if line.Keyword.Name != "header" || len(line.Args) == 0 {
+			continue
+		}
+		if s := c.View.Service(line.Service); line.No && !line.inherited && !ruled[line.subject()] && s != nil && s.Listen.Text == "" {
+			owners := slices.DeleteFunc(slices.Clone(c.entriesOf[s.Name]), func(from *state.Service) bool {
+				return len(from.Headers.Of(line.headerRule().Header())) == 0
+			})
+			if len(owners) > 0 {
+				all = append(all, &verdict{line, "has no effect on the rules of a listening service" + belongsIn(owners), false})
+			}
+		}
+		ruled[line.subject()] = true
+	}
+	return all
+}
+
 func (c *checks) idleFinding(v *verdict) Finding {
 	at := v.line.subject()
 	if !strings.HasPrefix(at.word, "route ") {
 		at.word = v.line.Keyword.Name
+	}
+	if v.line.No {
+		at.word = "no " + at.word
 	}
 	what := inService(at.service, at.word+" "+v.why)
 	if v.line.inherited {

@@ -87,6 +87,7 @@ func TestLinesThatCannotAct(t *testing.T) {
 		site    = "service site; listen 443; http; server a 10.0.0.1:80; "
 		closed  = "service closed; respond 403"
 		plain   = "service plain; listen 80; http; "
+		sorry   = plain + "ssl_servers verify; emergency 10.0.0.9:443; route a.test shop; "
 		because = ", since a client takes only one: add `route "
 	)
 	for _, c := range []struct {
@@ -97,6 +98,13 @@ func TestLinesThatCannotAct(t *testing.T) {
 		{"timeout 9; " + site, "1 timeout has no effect outside a service", false},
 		{front + "ssl_servers verify; " + shop, "5 service front: ssl_servers has no effect without servers: it belongs in service shop", true},
 		{front + "ssl_servers verify; " + shop + "ssl_servers verify", "", false},
+		{sorry + shop, "4 service plain: ssl_servers has no effect on routed clients: it belongs in service shop, too", true},
+		{office + plain + "ssl_servers verify; client_acl office; abuse 10.0.0.9:443; route a.test shop; " + shop, "5 service plain: ssl_servers has no effect on routed clients", true},
+		{sorry + shop + "ssl_servers verify", "", false},
+		{sorry + shop + "ssl_servers off", "", false},
+		{sorry + "server a 10.0.0.2:443; " + shop, "", false},
+		{front + "header request remove A; " + shop + "no header request a", "8 service shop: no header has no effect on the rules of a listening service: it belongs in service front", false},
+		{"defaults; header response add A b; " + front + shop + "no header response A", "", false},
 		{front + "health tcp; " + shop, "5 service front: health has no effect without servers", false},
 		{front + "sticky cookie a; " + shop, "5 service front: sticky has no effect without servers", false},
 		{front + "idle_timeout 9; " + shop, "5 service front: idle_timeout has no effect on routed clients: it belongs in service shop", false},
@@ -128,6 +136,12 @@ func TestLinesThatCannotAct(t *testing.T) {
 		{plain + "route * site; " + site + "route */admin closed; " + closed, "4 service plain: route * skips route */admin of service site" + because + "*/admin closed`", true},
 		{plain + "route a.test site; " + site + "route */admin closed; " + closed, "4 service plain: route a.test skips route */admin of service site" + because + "a.test/admin closed`", true},
 		{plain + "route */app site; " + site + "route */*.env closed; " + closed, "4 service plain: route */app skips route */*.env of service site" + because + "*/app/*.env closed`", true},
+		{plain + "route */app site strip; " + site + "route */admin closed; " + closed, "4 service plain: route */app skips route */admin of service site" + because + "*/app/admin closed`", true},
+		{plain + "route */app/* site strip; " + site + "route *=/a closed; " + closed, "4 service plain: route */app/* skips route *=/a of service site" + because + "*=/app/a closed`", true},
+		{plain + "route */app site strip; " + site + "route */*.env closed; " + closed, "4 service plain: route */app skips route */*.env of service site" + because + "*/app/*.env closed`", true},
+		{plain + "route */app site strip; route */app/admin closed; " + site + "route */admin closed; " + closed, "", false},
+		{plain + "route a.test/app site strip; " + site + "route */admin closed; route a.test/admin site; " + closed, "", false},
+		{plain + "route */app site; " + site + "route */admin closed; " + closed, "", false},
 		{plain + "route * site; " + site + "route a.test shop; " + shop, "4 service plain: route * skips route a.test of service site" + because + "a.test shop`", false},
 		{plain + "route * site; route */admin closed; " + site + "route */admin closed; " + closed, "", false},
 		{plain + "route * site; route */admin site; " + site + "route */admin closed; " + closed, "", false},
@@ -149,6 +163,24 @@ func TestLinesThatCannotAct(t *testing.T) {
 		}
 		if got, report := findingsOf(t, Checker{Starting: true}, Edition+"; "+c.text); !report.OK() {
 			t.Errorf("%s: a start is refused: %q", c.text, got)
+		}
+	}
+}
+
+func TestAParkedServiceOnlyGetsWarnings(t *testing.T) {
+	const (
+		office = Edition + "; acl office permit 10.9.0.0/16; "
+		live   = "service front; listen 80; http; route * blue; service blue; server a 10.0.0.1:80; "
+		green  = "service green; server a 10.0.0.2:80; "
+	)
+	for text, ok := range map[string]bool{
+		live + "client_acl office; " + green + "client_acl office":  true,
+		live + "service green; client_acl office":                   false,
+		"server a 10.0.0.2:80; client_acl office; " + live:          false,
+		"defaults; ssl_client_certificate require; " + green + live: false,
+	} {
+		if got, report := findingsOf(t, Checker{}, office+text); got == nil || report.OK() != ok {
+			t.Errorf("%s: got %q, want only warnings: %t", text, got, ok)
 		}
 	}
 }

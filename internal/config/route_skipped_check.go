@@ -24,7 +24,7 @@ func (c *checks) skippedRoutes(s *state.Service) {
 			ours = parseRoutes(s)
 		}
 		if skip := c.worstSkip(s, ours, to); skip != nil {
-			c.add(c.idleSeverity(skip.guards), position{s.Name, "route " + skip.by.pattern, 0},
+			c.addAcrossRoute(c.idleSeverity(skip.guards), position{s.Name, "route " + skip.by.pattern, 0},
 				"route %s skips route %s of service %s, since a client takes only one: add `route %s %v` here, or the same with service %[3]s if that is intended",
 				skip.by.pattern, skip.skipped.pattern, to.Name, skip.lacking, skip.skipped.Route)
 		}
@@ -63,7 +63,12 @@ func (c *checks) worstSkip(s *state.Service, ours []parsedRoute, to *state.Servi
 // skips reports whether r, a route of from, takes requests for which its target has the route other. It
 // returns their pattern. Requests that from names by a route of their own go where they are meant to.
 func (r *parsedRoute) skips(other *parsedRoute, from, to *state.Service) (pattern string, _ bool) {
-	name, path := other.name, other.path
+	stripped := ""
+	if r.Strip {
+		stripped = r.path.Stripped()
+	}
+	name, theirs := other.name, other.path
+	theirs.Prefix = stripped + theirs.Prefix // as a client of from asks for it
 	switch {
 	case other.To == to.Name && !other.Strip:
 		return "", false
@@ -72,21 +77,24 @@ func (r *parsedRoute) skips(other *parsedRoute, from, to *state.Service) (patter
 	case !state.NameMatches(r.name, other.name) && !(strings.Contains(r.name, "*") && takesHostsFrom(other.name, r.name)):
 		return "", false
 	}
+	path := theirs
 	switch {
-	case encloses(other.path, r.path):
+	case encloses(theirs, r.path):
 		path = r.path
-	case !encloses(r.path, other.path) && other.path.Suffix == "":
+	case !encloses(r.path, theirs) && theirs.Suffix == "":
 		return "", false
-	case !strings.HasPrefix(other.path.Prefix, r.path.Prefix): // such as /*.env below /app
-		if r.path.Kind != state.PathSegments || !strings.HasPrefix(r.path.Prefix, other.path.Prefix) {
+	case !strings.HasPrefix(theirs.Prefix, r.path.Prefix): // such as /*.env below /app
+		if r.path.Kind != state.PathSegments || !strings.HasPrefix(r.path.Prefix, theirs.Prefix) {
 			return "", false
 		}
 		path.Prefix = r.path.Prefix + "/"
 	}
 	pattern = name + path.String()
+	path.Prefix = strings.TrimPrefix(path.Prefix, stripped)
+	inTarget := name + path.String()
 	decided := from.Routes[pattern].To != "" && pattern != "*" ||
 		name != r.name && from.Routes[name].To != "" ||
-		pattern != other.pattern && to.Routes[pattern].To != "" ||
+		inTarget != other.pattern && to.Routes[inTarget].To != "" ||
 		name != other.name && to.Routes[name].To != ""
 	return pattern, !decided
 }

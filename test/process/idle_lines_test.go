@@ -109,7 +109,8 @@ func (g *guardTrial) run() {
 			continue // with or without the edition, nobody can have this file
 		}
 		reported := slices.ContainsFunc(report, func(f config.Finding) bool { return f.Idle && strings.Contains(f.What, strings.Fields(line)[0]+" has") })
-		if g.reload(line); g.servesTwo() != reported || strict.OK() == reported {
+		refused := reported && !g.unreached // a parked service admits nobody
+		if g.reload(line); g.servesTwo() != reported || strict.OK() == refused {
 			g.t.Errorf("%s: it must act if, and only if, it is not reported: got %v, and with the edition %v", line, report, strict)
 		}
 	}

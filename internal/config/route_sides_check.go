@@ -1,0 +1,73 @@
+package config
+
+import (
+	"slices"
+
+	"pen/internal/base/textfmt"
+	"pen/state"
+)
+
+// A line can act for the clients of its own service and still miss those that take a route. It is not
+// idle then: removing it would change something.
+
+// addAcrossRoute adds a finding about such a line.
+func (c *checks) addAcrossRoute(severity string, at position, what string, args ...any) {
+	before := len(c.findings)
+	if c.add(severity, at, what, args...); len(c.findings) > before {
+		c.findings[before].AcrossRoute = true
+	}
+}
+
+// unencryptedTargets reports ssl_servers in a service whose only servers are for emergency or abuse,
+// since it is more likely meant for the targets of its routes.
+func (c *checks) unencryptedTargets(s *state.Service) {
+	at := position{s.Name, "ssl_servers", 0}
+	if s.ServerTLS.Mode == state.ServerTLSOff || s.HasServers() || s.Listen.Text == "" || c.broken || !c.mentions(at) || c.ineffective[at] {
+		return
+	}
+	lacking := slices.DeleteFunc((&setting{s, at.word, c}).targets(), func(to *state.Service) bool {
+		return to.ServerTLS.Mode != state.ServerTLSOff || c.mentions(position{to.Name, at.word, 0})
+	})
+	if len(lacking) > 0 {
+		c.addAcrossRoute(c.idleSeverity(true), at,
+			"ssl_servers has no effect on routed clients%s, too; write `ssl_servers off` there if plain text is intended", belongsIn(lacking))
+	}
+}
+
+// overriddenHeaders warns where the header rules that the edition gives to a listening target undo what
+// s says about those headers. The target cannot simply go without them: its own clients could forge
+// the headers.
+func (c *checks) overriddenHeaders(s *state.Service) {
+	if !c.hasEdition || s.Listen.Text == "" || !s.HTTP.Heads {
+		return
+	}
+	for _, to := range (&setting{s, "header", c}).targets() {
+		var names, lines []string
+		at, risk := position{s.Name, "http_forwarded", 0}, ""
+		for _, implied := range rulesAgainstForgery {
+			if !slices.Contains(c.Implied, state.Op(state.SetHeader{Service: to.Name, Rule: implied})) {
+				continue
+			}
+			line, own := position{s.Name, "header " + implied.Header(), 0}, s.Headers.Of(implied.Header())
+			if c.mentions(line) {
+				at = line
+			} else if s.HTTP.Forwarded == state.ForwardedRemove {
+				continue
+			}
+			remedy := state.HeaderRule{Name: implied.Name}
+			switch {
+			case len(own) != 1 || own[0].Action == state.HeaderAdd:
+				risk = ", if the clients of its own listener may send that too"
+			case own[0].Action == implied.Action && own[0].Value == implied.Value:
+				continue
+			default:
+				remedy = own[0]
+			}
+			names, lines = append(names, implied.Name), append(lines, "`"+remedy.String()+"`")
+		}
+		if len(names) > 0 {
+			c.addAcrossRoute(SeverityWarning, at, "service %s listens, so the edition overrides %s there, also in requests from here: add %s there%s",
+				to.Name, textfmt.And(names), textfmt.And(lines), risk)
+		}
+	}
+}
