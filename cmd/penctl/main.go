@@ -97,7 +97,7 @@ func main() {
 }
 
 // run is the whole command; it returns the exit status.
-func run(ctx context.Context, args []string, preset string, stdout, stderr io.Writer) (status int) {
+func run(ctx context.Context, args []string, preset string, stdout, stderr io.Writer) int {
 	r, err := parse(args, preset)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -110,7 +110,7 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 		fmt.Fprintln(stdout, "penctl", buildinfo.Version(version))
 		return done
 	}
-	defer func() { r.printNotices(stderr, status == refused || status == unreachable) }()
+	defer r.printNotices(stderr)
 	switch {
 	case r.follow:
 		return r.followEvents(ctx, stdout, stderr)
@@ -150,7 +150,7 @@ func (r *request) send(ctx context.Context, preset string, stdout, stderr io.Wri
 		ask = r.printTable
 	}
 	ok, err := ask(ctx, stdout)
-	r.printNotices(stderr, !ok || err != nil) // before a wait
+	r.printNotices(stderr) // before a wait
 	switch {
 	case err != nil:
 		fmt.Fprintln(stderr, err)

@@ -42,6 +42,7 @@ var answers = map[string]string{
 	"listen 80":    "error: listen on 80: permission denied\n",
 	"servers":      "0 addr 127.0.0.1 port 9101 conn 0 max 0 hard 0 weight 0 prio 0 sx 0 rx 0\n1 addr ::1 port 9102 conn 1 max 10 hard 20 weight 7 prio 3 sx 6 rx 3\n",
 	"roundrobin":   "",
+	"blacklist 2":  "2\n",
 	"blacklist 1":  "1\n",
 	"listen 81":    "error: in use\n",
 
@@ -81,6 +82,8 @@ func answer(ctx context.Context, _ control.Peer, line string, w io.Writer) {
 	case "blacklist 1":
 		notice.Warn(ctx, "that is <short>")
 		notice.Hint(ctx, "try 30")
+	case "blacklist 2":
+		notice.Advise(ctx, "30 is usual")
 	case "edit -":
 		if upload := control.Input(w); upload != nil {
 			json.NewDecoder(upload).Decode(new(any))

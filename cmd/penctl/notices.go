@@ -6,15 +6,14 @@ import (
 	"fmt"
 	"io"
 
-	"pen/internal/base/notice"
 	"pen/internal/base/textfmt"
 )
 
-// printNotices prints the warnings and hints that have not been shown yet. Unless the command has
-// failed, hints go only to a terminal: many are the same at every run, and cron would mail them.
-func (r *request) printNotices(stderr io.Writer, failed bool) {
+// printNotices prints the warnings and hints that have not been shown yet. Standing advice goes only
+// to a terminal.
+func (r *request) printNotices(stderr io.Writer) {
 	for _, n := range r.Notices.Take() {
-		if n.Kind != notice.KindHint || failed || isTerminal(stderr) {
+		if !n.Standing || isTerminal(stderr) {
 			fmt.Fprintln(stderr, textfmt.Printable(n.String()))
 		}
 	}

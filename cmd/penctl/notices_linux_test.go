@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestATerminalGetsHints(t *testing.T) {
+func TestATerminalGetsStandingAdvice(t *testing.T) {
 	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Skipf("needs a pseudo-terminal: %v", err)
@@ -29,10 +29,10 @@ func TestATerminalGetsHints(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer terminal.Close()
-	run(t.Context(), []string{"blacklist", "1"}, serve(t, filepath.Join(t.TempDir(), "ctl")), io.Discard, terminal)
+	run(t.Context(), []string{"blacklist", "2"}, serve(t, filepath.Join(t.TempDir(), "ctl")), io.Discard, terminal)
 	fmt.Fprintln(terminal, "end")
 	lines := bufio.NewScanner(screen)
-	for _, want := range []string{"warning: that is <short>", "hint: try 30", "end"} {
+	for _, want := range []string{"hint: 30 is usual", "end"} {
 		if !lines.Scan() || lines.Text() != want {
 			t.Fatalf("got %q, want %q; error %v", lines.Text(), want, lines.Err())
 		}

@@ -143,7 +143,7 @@ func (r *request) edit(ctx context.Context, u *config.Upload, args []string) (dr
 		return draft, fmt.Errorf("%s: %w: nothing was changed", editor, err)
 	}
 	if u.Files[name], err = os.ReadFile(draft); bytes.Equal(u.Files[name], text) {
-		r.Notices.Add(notice.Notice{Kind: notice.KindWarning, Text: "the text is unchanged; an editor with its own window must wait for it, as with VISUAL='code --wait'"})
+		r.Notices.Add(notice.Notice{Kind: notice.KindHint, Text: "the text is unchanged; an editor with its own window must wait for it, as with VISUAL='code --wait'"})
 	}
 	return draft, err
 }

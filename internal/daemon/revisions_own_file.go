@@ -55,7 +55,7 @@ func (d *daemon) checkOwnFile(ctx context.Context, file reload.Input, now *state
 		own.PasswordUses = local.PasswordUses
 		commands.AddNote(ctx, "the shared settings stay as they are until penctl apply FILE")
 	} else {
-		notice.Hint(ctx, "a reload reads only this node's own file: services, access lists and their certificates need penctl apply FILE")
+		notice.Advise(ctx, "a reload reads only this node's own file: services, access lists and their certificates need penctl apply FILE")
 	}
 	return nil
 }

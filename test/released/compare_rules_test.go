@@ -23,12 +23,12 @@ var corrected = map[string]rules{
 // measured are the values that differ between two runs of one version. They must keep their type.
 // The patterns match "REQUEST: PATH".
 var measured = rules{
-	because("times", `\.(since|used|age|left|for_seconds|unreplicated_age_ns)$|first_byte_|response_seconds_(sum|bucket)|(_age|remaining|time|timestamp)_seconds|_age_s$`),
+	because("times", `\.(since|used|age|left|for_seconds|unreplicated_age_ns)$|first_byte_|response_seconds_(sum|bucket)|(_age|remaining|time|timestamp)_seconds|_age_s$|longest_pause`),
 	because("rates", `\.requests\.(per_second|recent)$`),
 	because("elections and batches decide them", `\.(term|applied|last|lag)$|cluster_(term|applied_index|last_index|member_lag_entries)|state_(index|log_bytes)`),
 	because("they count what is periodic", `announced(_total)?$|(health|server)_checks`),
 	because("they count the test's own polling", `control_commands|(metrics|web)_answers|web_browsers$`),
-	because("they count the delays of a busy machine", `lapsed|readded|cluster_(refused|votes_|fallbacks)|^cluster json: \.(late|held|fallback\.count)$`),
+	because("they count the delays of a busy machine", `lapsed|readded|vip_resumed|guard_ends|fence_transactions|cluster_(refused|votes_|fallbacks)|^cluster json: \.(late|held|fallback\.count)$`),
 	because("they belong to the process or the lab", `^pid: |\.digest$|data_dir_free|process_(buffers|buffer_bytes|pipes|descriptors)$`),
 	because("each release has more", `state_level|^doctor: \.checks$|^cluster json: .*\.(state_version|protocol)$`),
 	because("the time of a server's failure", `status: \.servers\[1\]\.status$`),

@@ -20,7 +20,7 @@ func (h *Handler) examine(ctx context.Context, r request) error {
 	}
 	report.Notes = append(report.Notes, primaryNotes(n.Services, h.State.View())...)
 	if h.Local().ReliesOnOneGateway() {
-		notice.Hint(ctx, "while one node is off, the other serves only as long as its gateway answers; "+
+		notice.Advise(ctx, "while one node is off, the other serves only as long as its gateway answers; "+
 			"name two machines on the same switch: gateway ROUTER MACHINE")
 	}
 	if r.arg(0) != "" { // json

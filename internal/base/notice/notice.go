@@ -15,6 +15,8 @@ import (
 type Notice struct {
 	Kind Kind   `json:"kind"`
 	Text string `json:"text"`
+	// Standing marks a hint that a sound site gets at every run of the command, see Advise.
+	Standing bool `json:"standing,omitempty"`
 }
 
 // String returns the kind and the text.
@@ -26,7 +28,7 @@ type Kind string
 // The kinds.
 const (
 	KindWarning Kind = "warning" // the result may not be what was meant
-	KindHint    Kind = "hint"    // advice or detail; after a success, penctl prints it only on a terminal
+	KindHint    Kind = "hint"    // what else happened, or what to do next
 )
 
 // The bounds of a List.
@@ -64,7 +66,7 @@ func (l *List) Take() []Notice {
 	defer l.mu.Unlock()
 	all := l.notices
 	if l.omitted > 0 {
-		all[len(all)-1] = Notice{KindWarning, fmt.Sprintf("%d more warnings and hints are left out", l.omitted+1)}
+		all[len(all)-1] = Notice{Kind: KindWarning, Text: fmt.Sprintf("%d more warnings and hints are left out", l.omitted+1)}
 	}
 	l.notices, l.omitted = nil, 0
 	return all
@@ -92,12 +94,18 @@ func Collect(ctx context.Context) (context.Context, *List) {
 // Warn adds a warning to the request of ctx, and does nothing outside a request. The requester gets
 // it even if the request fails, so warn of a change after making it.
 func Warn(ctx context.Context, format string, args ...any) {
-	Tell(ctx, Notice{KindWarning, fmt.Sprintf(format, args...)})
+	Tell(ctx, Notice{Kind: KindWarning, Text: fmt.Sprintf(format, args...)})
 }
 
 // Hint is Warn for a hint.
 func Hint(ctx context.Context, format string, args ...any) {
-	Tell(ctx, Notice{KindHint, fmt.Sprintf(format, args...)})
+	Tell(ctx, Notice{Kind: KindHint, Text: fmt.Sprintf(format, args...)})
+}
+
+// Advise is Hint for advice that says nothing about this request. penctl prints it only on a terminal,
+// since cron would mail it every time.
+func Advise(ctx context.Context, format string, args ...any) {
+	Tell(ctx, Notice{Kind: KindHint, Text: fmt.Sprintf(format, args...), Standing: true})
 }
 
 // Tell is Warn for a notice of any kind.

@@ -14,7 +14,7 @@ func TestARequestGetsEachNoticeOnce(t *testing.T) {
 		Warn(ctx, "service %s is gone", "shop")
 		Hint(ctx, "try rollback")
 	}
-	want := []Notice{{KindWarning, "service shop is gone"}, {KindHint, "try rollback"}}
+	want := []Notice{{Kind: KindWarning, Text: "service shop is gone"}, {Kind: KindHint, Text: "try rollback"}}
 	if got := append(list.Take(), list.Take()...); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
