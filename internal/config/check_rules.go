@@ -95,7 +95,7 @@ func (c *checks) run(statements []Statement) {
 		if c.Local.Clustered() { // the first leader seeds the cluster's settings
 			what += "; all nodes have the same file, also a witness, which opens none"
 		}
-		c.errorf(position{}, what)
+		c.errorf(position{}, "%s", what)
 	}
 	c.storedConfig(statements)
 	faults := c.faultsIn(FaultyCluster, c.cluster)
