@@ -71,8 +71,10 @@ func (f *fence) renewalRulesIntact() bool {
 
 func (f *fence) listRenewalRules() ([]ruleID, error) {
 	return f.listChains([]nftables.Chain{
-		{Name: renewalChain, Table: f.arp}, {Name: renewalSetChain, Table: f.arp},
-		{Name: renewalChain, Table: f.inet}, {Name: renewalSetChain, Table: f.inet},
+		{Name: renewalChain, Table: f.arp},
+		{Name: renewalSetChain, Table: f.arp},
+		{Name: renewalChain, Table: f.inet},
+		{Name: renewalSetChain, Table: f.inet},
 	})
 }
 
