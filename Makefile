@@ -66,16 +66,18 @@ REAL_TIME = ^pen/(bench/failover|cluster|vip|proxy/direct|internal/daemon|intern
 SIMULATED = $(call dirs_with,racedetector.,':!test')
 HEAVY = $(call dirs_with,tier.Heavy,':!test')
 HEAVY_TESTS = "$$(CGO_ENABLED=0 go run ./test/runner using tier.Heavy $(HEAVY))"
+# The gate spares these the race detector, under which they are slow and have little to show.
+NO_RACE = ^pen/test/$(if $(GATE),|^pen/(bench$$|docs|internal/config))
 RACE = .ci/with-programs .ci/rerun-listed -race $(if $(GATE),-short -skip $(HEAVY_TESTS))
 COMPILE_TESTS = GOGC=400 go list -test -export -f '{{""}}'
 
 prebuild: ## compiles what labs and alone need, so that no compiler disturbs a lease
-	$(COMPILE_TESTS) ./cmd/... ./test/...
+	$(COMPILE_TESTS) ./cmd/... $(if $(GATE),./test/cluster ./test/process ./test/released,./test/...)
 	PACKAGES='./test/released ./test/cluster' .ci/rerun-listed -run '^TestPrebuild'
 	$(if $(GATE),,GOTOOLCHAIN=$(TOOLCHAIN) go run $(NFPM) --version >/dev/null)
 
 precompile: ## the same for the other stages
-	CGO_ENABLED=1 $(COMPILE_TESTS) -race $$(go list ./... | grep -v '^pen/test/')
+	CGO_ENABLED=1 $(COMPILE_TESTS) -race $$(go list ./... | grep -Ev '$(NO_RACE)')
 	$(if $(GATE),,$(COMPILE_TESTS) -tags portable ./proxy)
 	$(if $(GATE),,GOGC=400 GOARCH=arm64 go list -export -f '{{""}}' ./cmd/...)
 
@@ -87,7 +89,7 @@ heavy: ## the short tests that make test leaves out for their cost, compiled as 
 	PACKAGES="$(HEAVY)" .ci/rerun-listed -short $(QUICK_FLAGS) -p 1 -parallel 8 -run $(HEAVY_TESTS)
 
 race: ## the packages of the program under the race detector (needs a C compiler); not those of the next two
-	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -Ev '^pen/test/|^pen/proxy$$|$(REAL_TIME)')" $(RACE) -p 3 -parallel 4
+	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -Ev '$(NO_RACE)|^pen/proxy$$|$(REAL_TIME)')" $(RACE) -p 3 -parallel 4
 
 realtime: ## the same for the packages whose tests have leases or timeouts in real time, one at a time
 	CGO_ENABLED=1 PACKAGES="$$(go list ./... | grep -E '$(REAL_TIME)')" $(RACE) -p 1 -parallel 4
@@ -121,9 +123,9 @@ audit: ## known vulnerabilities and licences of what the programs are made of; n
 lint: vet ## style and the import rules of .golangci.yml
 	go run $(GOLANGCI) run ./...
 
-vet: ## for every system that pen runs on, or in the gate for Linux and Windows; what no test will reuse is compiled without optimization, to save time
+vet: ## for every system that pen runs on, or in the gate for Linux; what no test will reuse is compiled without optimization, to save time
 	GOOS=linux go vet ./...
-	set -e; for os in windows $(if $(GATE),,darwin freebsd); do GOOS=$$os go vet -gcflags='all=-N -l -dwarf=false' ./...; done
+	set -e; for os in $(if $(GATE),,darwin freebsd windows); do GOOS=$$os go vet -gcflags='all=-N -l -dwarf=false' ./...; done
 
 peers: ## the programs that tests and benchmarks run beside ours (Debian; root)
 	.ci/peers
