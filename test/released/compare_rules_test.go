@@ -25,7 +25,7 @@ var corrected = map[string]rules{
 var measured = rules{
 	because("times", `\.(since|used|age|left|for_seconds|unreplicated_age_ns)$|first_byte_|response_seconds_(sum|bucket)|(_age|remaining|time|timestamp)_seconds|_age_s$|longest_pause`),
 	because("rates", `\.requests\.(per_second|recent)$`),
-	because("elections and batches decide them", `\.(term|applied|last|lag)$|cluster_(term|applied_index|last_index|member_lag_entries)|state_(index|log_bytes)`),
+	because("elections and batches decide them", `\.(term|applied|last|lag)$|cluster_(term|applied_index|last_index|member_lag_entries)|state_(index|log_bytes)|clients_(retried|recent)`),
 	because("they count what is periodic", `announced(_total)?$|(health|server)_checks`),
 	because("they count the test's own polling", `control_commands|(metrics|web)_answers|web_browsers$`),
 	because("they count the delays of a busy machine", `lapsed|readded|vip_resumed|guard_ends|fence_transactions|cluster_(refused|votes_|fallbacks)|^cluster json: \.(late|held|fallback\.count)$`),
