@@ -140,9 +140,7 @@ func TestFiltersAreRepaired(t *testing.T) {
 		before := a.until("known", attached).Repaired
 		a.run("tc", strings.Fields(how)...)
 		a.until("repaired after "+how, func(s State) bool { return s.Repaired > before && attached(s) })
-		if got := a.inspect(vips...); !slices.Equal(got, whole) {
-			t.Fatalf("after %s: %+v", how, got)
-		}
+		eventually(t, "filters after "+how, func() bool { return slices.Equal(a.inspect(vips...), whole) })
 	}
 
 	t.Log("an interface is replaced")
