@@ -75,8 +75,16 @@ type benchCase struct {
 
 func (c benchCase) String() string { return c.client.name + ", " + c.visit.name + ", " + c.server.name }
 
-// knownLags matches the cases that fail no run. docs/benchmarks.md has their causes.
+// knownLags matches the cases in which pen is behind. docs/benchmarks.md has their causes.
 var knownLags = regexp.MustCompile(`^(wget, TLS 1\.3|(curl|Java), TLS 1\.2 resumed)`)
+
+// maxLag returns the milliseconds by which pen's median may exceed the better peer's.
+func (c benchCase) maxLag() float64 {
+	if knownLags.MatchString(c.String()) {
+		return 35 // a delayed acknowledgement on top of the known lag still fails the run
+	}
+	return 5
+}
 
 // selectCases returns the combinations whose names match.
 func selectCases(pattern *regexp.Regexp) (all []benchCase) {

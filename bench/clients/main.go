@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	maxLag    = 5.0 // milliseconds by which pen's median may exceed the better peer's
-	timeLimit = time.Hour
+	suspectLag = 2.5 // milliseconds from which a case gets more rounds
+	timeLimit  = time.Hour
 
 	isolatedEnv = "PEN_BENCH_ISOLATED"
 )
@@ -89,7 +89,7 @@ func measureAll(ctx context.Context, cases []benchCase, rounds int, w io.Writer)
 	for _, c := range cases {
 		r := &result{benchCase: c}
 		err := r.measure(ctx, rounds)
-		if err == nil && r.lag() > maxLag/2 { // among hundreds of rows, the worst would otherwise be noise
+		if err == nil && r.lag() > suspectLag { // among hundreds of rows, the worst would otherwise be noise
 			err = r.measure(ctx, 4*rounds)
 		}
 		if err != nil {
@@ -101,8 +101,8 @@ func measureAll(ctx context.Context, cases []benchCase, rounds int, w io.Writer)
 	worst := slices.MaxFunc(all, func(a, b *result) int { return cmp.Compare(a.lag(), b.lag()) })
 	fmt.Fprintf(w, "\nThe worst of %d:\n%s\n", len(all), worst.row())
 	for _, r := range all {
-		if r.lag() > maxLag && !knownLags.MatchString(r.String()) {
-			return fmt.Errorf("%v: pen is more than %g ms behind the better peer", r.benchCase, maxLag)
+		if r.lag() > r.maxLag() {
+			return fmt.Errorf("%v: pen is more than %g ms behind the better peer", r.benchCase, r.maxLag())
 		}
 	}
 	return nil
