@@ -7,13 +7,10 @@ import "pen/proxy/internal/sock"
 // read something that it will not answer, and waits for more, it acknowledges at once. An HTTP message that
 // arrives whole costs no system call.
 
-// maxUnacknowledged is more than one segment, even in a jumbo frame. The kernel acknowledges that much
-// by itself.
-const maxUnacknowledged = 9 << 10
-
-// awaitRest is called after a read of n bytes that may have left a message incomplete.
-func (h *half) awaitRest(n int) {
-	if n > 0 && n <= maxUnacknowledged && h.fd >= 0 && h.flags&(readable|readEnded|isStream) == 0 {
+// awaitRest is called after a read that may have left a message incomplete. Its size does not matter:
+// on loopback, or with offloads, 64 KiB can be a single segment.
+func (h *half) awaitRest() {
+	if h.fd >= 0 && h.flags&(readable|readEnded|isStream|speaksHTTP2) == 0 {
 		sock.Acknowledge(h.fd)
 	}
 }

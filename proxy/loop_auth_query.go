@@ -117,6 +117,9 @@ func (l *loop) serveQuery(q *conn) {
 		if h.SentLeftovers() {
 			u.flags |= readEnded | readFailed
 		}
+		if !answer.Done() {
+			u.awaitRest()
+		}
 	}
 	switch {
 	case !answer.Done() && !u.is(readEnded):

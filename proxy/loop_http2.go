@@ -150,6 +150,9 @@ func (l *loop) receiveFrames(s *loopSession) {
 	if s.protocol.Receive(l.buf[:n], l.now); s.slow != nil && s.protocol.Begun() {
 		s.stopBeingSlow()
 	}
+	if s.protocol.AwaitsMore() {
+		d.awaitRest()
+	}
 }
 
 // maxFrameWrite is the most for one write. With its TLS records it fits into maxUnsentRecords.

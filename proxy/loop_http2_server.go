@@ -89,6 +89,9 @@ func (l *loop) receiveFromServer(s *serverConn, frames []byte) {
 	l.buffers.read += int64(len(frames))
 	s.http2.Receive(frames, l.now)
 	s.broken = s.http2.Broken()
+	if s.http2.AwaitsMore() { // see loop_acknowledge.go
+		sock.Acknowledge(s.fd)
+	}
 }
 
 // exchangeFrames moves what it can between a server's socket and its HTTP/2 state. The windows bound

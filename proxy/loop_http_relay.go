@@ -80,6 +80,7 @@ func (l *loop) startTunnel(c *conn, h *httpState) {
 	d := &c.half[clientSide]
 	d.pending, h.unparsed = h.unparsed, nil
 	l.closeHTTP(c)
+	c.half[serverSide].awaitRest() // a greeting may follow the 101
 }
 
 // pumpRequests is pump for the client's side.
@@ -103,6 +104,7 @@ func (l *loop) pumpRequests(c *conn, h *httpState) (more bool) {
 			h.RequestBodyPassed(int64(n))
 			h.handed += n
 			left -= n
+			src.awaitRest()
 			continue
 		default:
 			in = l.readRequests(c, h)
@@ -149,21 +151,20 @@ func (l *loop) pumpResponses(c *conn, h *httpState) (more bool) {
 			h.ResponseBodyPassed(int64(n))
 			left -= n
 		} else if data := l.readOnce(c, src, dst, l.bulkBuffer()); len(data) > 0 {
-			n := len(data)
-			left -= n
+			left -= len(data)
 			if data = h.fromServer(&l.requests, data, c.server, l.engine.movedAway.Load() && !c.stays()); len(data) > 0 {
 				l.writeOnce(c, src, dst, data)
 			} else {
 				dst.flags |= written // the next read does not bring the first byte
-			}
-			if h.AwaitsResponse() {
-				src.awaitRest(n)
 			}
 			if h.Answered() {
 				l.pool.discard(&h.repeat)
 			} else if h.SentLeftovers() {
 				src.flags |= readEnded | readFailed
 			}
+		}
+		if h.AwaitsResponse() {
+			src.awaitRest()
 		}
 	}
 	return false
@@ -229,7 +230,7 @@ func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 		h.unparsed = l.pool.store(in[n:])
 	}
 	if h.InRequest() || n < len(in) && !held {
-		d.awaitRest(len(in))
+		d.awaitRest()
 	}
 	if l.requests = out; cap(out) > 2*bufferSize {
 		l.requests = nil // do not keep a buffer grown for a large head

@@ -99,9 +99,9 @@ func (l *loop) copy(c *conn, src, dst *half, buf []byte) int {
 	data := l.readOnce(c, src, dst, buf)
 	if len(data) > 0 {
 		l.writeOnce(c, src, dst, data)
-	}
-	if src.read == uint64(len(data)) && src == &c.half[serverSide] {
-		src.awaitRest(len(data)) // as a new socket would, but for Dial.Eager or a TLS handshake
+		if src.read == uint64(len(data)) && src == &c.half[serverSide] {
+			src.awaitRest() // as a new socket would, but for Dial.Eager or a TLS handshake
+		}
 	}
 	return len(data)
 }

@@ -30,6 +30,7 @@ type Conn struct {
 	preface  string  // the rest that is still expected
 	partial  *[]byte // an incomplete frame, from partials
 	settled  bool    // the peer's first SETTINGS has arrived
+	gotEnd   bool    // the latest Receive has brought an END_STREAM
 	received int     // bytes of DATA that no WINDOW_UPDATE for the connection has covered; negative: lent
 	spare    int     // what is left of spareWindow
 	decoder  *hpack.Decoder

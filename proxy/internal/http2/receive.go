@@ -12,6 +12,7 @@ func (c *Conn) Receive(in []byte, now time.Time) {
 	if !c.isClient { // a server has no budgets or timeouts
 		c.advance(now)
 	}
+	c.gotEnd = false
 	if n := min(len(c.preface), len(in)); n > 0 {
 		if string(in[:n]) != c.preface[:n] {
 			c.fail(FaultProtocol, codeProtocol)
@@ -27,6 +28,10 @@ func (c *Conn) Receive(in []byte, now time.Time) {
 		}
 	}
 }
+
+// AwaitsMore reports whether the latest Receive has neither completed a message nor left output, so
+// that nothing may be sent before the peer sends more.
+func (c *Conn) AwaitsMore() bool { return !c.gotEnd && len(c.Output()) == 0 }
 
 // frameSize returns the size of the frame at the start of b, as far as b shows it.
 func frameSize(b []byte) int {
@@ -77,6 +82,9 @@ func (c *Conn) onFrame(f frame) Code {
 		return codeProtocol
 	} else if rule.size != 0 && len(f.payload) != rule.size {
 		return codeFrameSize
+	}
+	if (f.kind == frameData || f.kind == frameHeaders) && f.flags&flagEndStream != 0 {
+		c.gotEnd = true
 	}
 	switch f.kind {
 	case frameData:
