@@ -368,12 +368,47 @@ func TestAnExpiredCertificateDoesNotReturn(t *testing.T) {
 	})
 }
 
-func TestRevisionsSurviveAChangeOfTheClusterKey(t *testing.T) {
-	newKey := func() string {
-		var key strings.Builder
-		cluster.GenerateKey().WriteTo(&key)
-		return key.String()
+func newClusterKey() string {
+	var key strings.Builder
+	cluster.GenerateKey().WriteTo(&key)
+	return key.String()
+}
+
+// restartWithKeys stops all nodes, and starts them with these cluster keys.
+func (w *world) restartWithKeys(keys string) {
+	w.put("key", keys)
+	for _, step := range []func(int){w.stopNode, w.startNode} {
+		for i := range w.nodes {
+			step(i)
+		}
 	}
+}
+
+func TestARestoreOfTheCurrentRevisionWhoseKeyIsLost(t *testing.T) {
+	inWorld(t, quorum, false, func(w *world) {
+		w.changeOver()
+		w.revises("apply -", w.site(baseSite, "ssl_certificate a.pem"), "revision 1")
+		w.works("cluster backup $DIR/readable")
+		old, _ := os.ReadFile(filepath.Join(w.dir, "key"))
+		lost := newClusterKey()
+		for _, keys := range []string{lost + string(old), lost, string(old)} {
+			w.restartWithKeys(keys)
+			time.Sleep(15 * time.Second)
+		}
+		w.sees("cluster", "encrypted with another cluster key")
+		w.works("cluster backup $DIR/unreadable")
+		w.revises("cluster restore $DIR/unreadable", noUpload, "0 settings changed", "warning: the revision's text and files are not restored", "another cluster key")
+		w.replies("cluster restore $DIR/readable", "restored") // not on the Unix socket
+		w.revises("revisions show", noUpload, "another cluster key")
+		w.revises("cluster restore $DIR/readable", noUpload, "restored")
+		for _, n := range w.nodes {
+			w.await("the revision", func() bool { return strings.Contains(ask(n.daemon, "revisions show"), "a.pem") })
+			w.await("the end of the fault", func() bool { return !strings.Contains(ask(n.daemon, "cluster"), "a.pem") })
+		}
+	})
+}
+
+func TestRevisionsSurviveAChangeOfTheClusterKey(t *testing.T) {
 	for _, s := range []situation{quorum, survivor} {
 		inWorld(t, s, false, func(w *world) {
 			w.changeOver()
@@ -382,7 +417,7 @@ func TestRevisionsSurviveAChangeOfTheClusterKey(t *testing.T) {
 			}
 			w.works("cluster backup $DIR/backup")
 			old, _ := os.ReadFile(filepath.Join(w.dir, "key"))
-			key := newKey()
+			key := newClusterKey()
 			for _, keys := range []string{key + string(old), key} {
 				w.put("key", keys)
 				for i, n := range w.nodes {
@@ -397,12 +432,7 @@ func TestRevisionsSurviveAChangeOfTheClusterKey(t *testing.T) {
 			}
 			w.revises("rollback 1", noUpload, "+ timeout 20", "revision 3")
 
-			w.put("key", newKey()) // without the first round
-			for _, step := range []func(int){w.stopNode, w.startNode} {
-				for i := range w.nodes {
-					step(i)
-				}
-			}
+			w.restartWithKeys(newClusterKey()) // without the first round
 			w.sees("cluster", "encrypted with another cluster key")
 			w.await("the forced changes", func() bool { return w.nodes[0].clusterNode().Status().Forced == 0 })
 			w.revises("cluster restore $DIR/backup", noUpload, "error: ", "second line of cluster_key")

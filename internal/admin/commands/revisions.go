@@ -118,10 +118,12 @@ func (h *Handler) showRevision(r request, v *state.View) error {
 
 // restoreRevision returns the operations that make the current revision of a backup the next one.
 func (h *Handler) restoreRevision(ctx context.Context, r request, have, backup *state.View) ([]state.Op, error) {
-	if old := backup.Revision(); old.Number == 0 || old.ID == have.Revision().ID {
+	switch old := backup.Revision(); {
+	case old.Number == 0:
 		return nil, nil
-	}
-	if r.input == nil {
+	case old.ID == have.Revision().ID:
+		return h.restoreRevisionKeys(ctx, r, have, backup), nil
+	case r.input == nil:
 		return nil, fmt.Errorf("the backup has another revision: %w", errNeedsSocket)
 	}
 	files, err := h.Revisions.Open(backup)
@@ -141,4 +143,22 @@ func (h *Handler) restoreRevision(ctx context.Context, r request, have, backup *
 	}
 	add, err := h.Revisions.Seal(have, files, h.Author("restore, "+r.by))
 	return []state.Op{state.IfSeed{Sum: have.SeedSum()}, state.SetSeed{Seed: backup.Seed}, add}, err
+}
+
+// restoreRevisionKeys is for a backup of the current revision. If this node cannot read that, the
+// backup's copy may be from before a change of the cluster key. Otherwise the settings and clients are
+// still worth restoring.
+func (h *Handler) restoreRevisionKeys(ctx context.Context, r request, have, backup *state.View) []state.Op {
+	_, err := h.Revisions.Open(have)
+	if err == nil {
+		return nil
+	}
+	if ops := h.Revisions.KeysOf(backup); len(ops) > 0 {
+		if r.input != nil {
+			return ops
+		}
+		err = errNeedsSocket
+	}
+	notice.Warn(ctx, "the revision's text and files are not restored: %v", err)
+	return nil
 }

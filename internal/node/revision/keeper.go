@@ -143,6 +143,19 @@ func (k *Keeper) Reseal(v *state.View) (ops []state.Op) {
 	return ops
 }
 
+// KeysOf returns the operations that give the revisions the keys that they have in a backup, as far as
+// this node can decrypt those. There are none unless that includes the backup's current revision.
+func (k *Keeper) KeysOf(backup *state.View) (ops []state.Op) {
+	for _, r := range slices.Backward(backup.Revisions()) {
+		key, _ := k.Keys.Unseal(r.Key)
+		if key == nil {
+			break
+		}
+		ops = append(ops, state.SetRevisionKey{ID: r.ID, Key: r.Key})
+	}
+	return ops
+}
+
 // ErrNone says what to do while there is no revision.
 var ErrNone = errors.New("there is no revision: with stored_config in the nodes' files, penctl apply FILE makes the first")
 
