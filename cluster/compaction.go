@@ -8,12 +8,14 @@ import (
 )
 
 // A snapshot replaces the log before it. Every node takes one by the count of entries and by their size,
-// since one entry may hold a whole revision. With commands of up to 14 MiB, and a partly used file at each
-// end, these sizes keep the log within 64 MiB.
+// since one entry may hold a whole revision. The log is largest when a snapshot is due, and then within
+// 64 MiB: what the last one left, which is at most state.MaxCommand; snapshotBytes and the command that
+// exceeds them; a partly used file of 8 MiB at each end; and 2 MiB for the entries' frames. No entry waits
+// for a snapshot, so those that arrive until it is written come on top.
 const (
 	snapshotEntries  = 2048             // entries since the last snapshot
 	snapshotInterval = 30 * time.Second // how often raft compares the count
-	snapshotBytes    = 16 << 20         // of commands since the last snapshot
+	snapshotBytes    = 14 << 20         // of commands since the last snapshot
 	snapshotRetry    = 5 * time.Second
 
 	// These stay in the log, so that a follower that lags needs no snapshot.

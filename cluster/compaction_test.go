@@ -1,12 +1,18 @@
 package cluster
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"pen/cluster/internal/storage"
+	"pen/state"
 	"pen/test/racedetector"
+	"pen/test/tier"
 )
 
 func TestEveryNodeCompactsBySize(t *testing.T) {
@@ -19,13 +25,13 @@ func TestEveryNodeCompactsBySize(t *testing.T) {
 		var previous, repeated raft.Log
 		must(t, leader.logs.GetLog(leader.raft.LastIndex()-1, &previous))
 		must(t, leader.logs.GetLog(leader.raft.LastIndex(), &repeated))
-		for range 9 { // the state refuses them, but they are in the log
-			must(t, leader.raft.Apply(make([]byte, snapshotBytes/8), 0).Error())
+		for range snapshotBytes/(2<<20) + 1 { // the state refuses them, but they are in the log
+			must(t, leader.raft.Apply(make([]byte, 2<<20), 0).Error())
 		}
 		for _, k := range []*raftCore{leader, follower.core.Load()} {
 			await(t, "a compaction", time.Minute, func() bool {
 				first, _ := k.logs.FirstIndex()
-				return first > repeated.Index+4
+				return first > repeated.Index+2
 			})
 		}
 
@@ -43,4 +49,41 @@ func TestEveryNodeCompactsBySize(t *testing.T) {
 		n := c.start(absent)
 		await(t, "catching up", time.Minute, func() bool { return len(entries(n)) == 2 && len(entries(follower)) == 2 })
 	})
+}
+
+func TestTheLargestCommandsKeepTheLogWithinItsBound(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		const nearlyAFile, largest = 8<<20 - 16<<10, state.MaxCommand
+		c := newTestCluster(t, 1)
+		n, data := c.nodes[c.form()], make([]byte, largest)
+		f := n.replica.fsm
+		for i, size := range []int{snapshotBytes - 16<<10, nearlyAFile, largest, largest, snapshotBytes, largest, nearlyAFile, largest, snapshotBytes, largest} {
+			f.savedBytes.Add(largest) // puts off the snapshot until the peak is measured
+			must(t, n.core.Load().raft.Apply(data[:size], 0).Error())
+			synctest.Wait()
+			got := sizeOfFiles(t, filepath.Join(c.path(0), "cluster", storage.LogDir))
+			if got > 64<<20 {
+				t.Errorf("the log has %d KiB after command %d, want at most 64 MiB", got>>10, i)
+			}
+			f.savedBytes.Add(-largest)
+			f.grown.Send()
+			await(t, "the snapshot", time.Minute, func() bool { return !f.needsSnapshot() })
+			synctest.Wait()
+		}
+		c.kill(0)
+		c.propose(c.form(), 0)
+	})
+}
+
+func sizeOfFiles(t *testing.T, dir string) (sum int64) {
+	t.Helper()
+	files, err := os.ReadDir(dir)
+	must(t, err)
+	for _, file := range files {
+		info, err := file.Info()
+		must(t, err)
+		sum += info.Size()
+	}
+	return sum
 }

@@ -16,6 +16,7 @@ const (
 // boundedLog bounds in bytes what raft bounds only in entries: the cache, and what a compaction leaves.
 type boundedLog struct {
 	raft.LogStore
+	snapshots       raft.SnapshotStore
 	trailingEntries uint64
 	trailingBytes   int
 
@@ -24,9 +25,10 @@ type boundedLog struct {
 }
 
 // Bound returns log with a cache. A compaction leaves it c.TrailingLogs entries, as far as they fit into
-// trailingBytes. Bound changes c, so that raft offers all but the last entry for deletion.
-func Bound(log raft.LogStore, c *raft.Config, trailingBytes int) raft.LogStore {
-	b := &boundedLog{LogStore: log, trailingEntries: c.TrailingLogs, trailingBytes: trailingBytes}
+// trailingBytes, and always the snapshot's last one. Bound changes c, so that raft offers all but the last
+// entry for deletion.
+func Bound(log raft.LogStore, snapshots raft.SnapshotStore, c *raft.Config, trailingBytes int) raft.LogStore {
+	b := &boundedLog{LogStore: log, snapshots: snapshots, trailingEntries: c.TrailingLogs, trailingBytes: trailingBytes}
 	c.TrailingLogs = 1
 	return b
 }
@@ -84,8 +86,10 @@ func (b *boundedLog) DeleteRange(from, to uint64) error {
 		return err
 	}
 	if 0 < to && to < last {
-		// One committed entry stays, to which a leader can attach its own.
-		if to = min(to-1, b.beforeTrailing(last)); to < from {
+		if !b.inSnapshot(to + 1) {
+			to-- // one committed entry stays, to which a leader can attach its own
+		}
+		if to = min(to, b.beforeTrailing(last)); to < from {
 			return nil
 		}
 	}
@@ -93,6 +97,11 @@ func (b *boundedLog) DeleteRange(from, to uint64) error {
 	b.cached = slices.DeleteFunc(b.cached, func(l *raft.Log) bool { return from <= l.Index && l.Index <= to })
 	b.mu.Unlock()
 	return b.LogStore.DeleteRange(from, to)
+}
+
+func (b *boundedLog) inSnapshot(index uint64) bool {
+	all, err := b.snapshots.List()
+	return err == nil && len(all) > 0 && index <= all[0].Index
 }
 
 // beforeTrailing returns the newest index that a compaction may delete.
