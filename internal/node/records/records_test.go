@@ -413,6 +413,11 @@ func TestCall(t *testing.T) {
 		}
 		ask(3) // and not the late answer
 		time.Sleep(time.Minute)
+		a.idle.mu.Lock()
+		if n := len(a.idle.streams); n > 0 {
+			t.Errorf("%d expired streams are kept, want none: their peer may never be called again", n)
+		}
+		a.idle.mu.Unlock()
 		ask(4)
 		if _, err := a.Call(t.Context(), idB, Surviving, nil); err == nil || err.Error() != ErrNoHandler.Error() {
 			t.Errorf("got %v, want %v", err, ErrNoHandler)

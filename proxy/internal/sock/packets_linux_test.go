@@ -5,6 +5,7 @@ package sock
 import (
 	"net"
 	"net/netip"
+	"runtime"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -78,5 +79,19 @@ func TestEachDatagramHasItsSender(t *testing.T) {
 				t.Errorf("%+v: datagram %d: an address of %d bytes, want %d", step, i, size, unix.SizeofSockaddrInet4)
 			}
 		}
+	}
+}
+
+func TestTheBuffersAreOutsideTheHeap(t *testing.T) {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	p := NewPackets()
+	runtime.ReadMemStats(&after)
+	bufs := p.bufs
+	if got := after.TotalAlloc - before.TotalAlloc; got > uint64(len(bufs)/2) {
+		t.Errorf("buffers of %d bytes take %d of the heap", len(bufs), got)
+	}
+	if p.Free(); unix.Munmap(bufs) == nil {
+		t.Error("the buffers are still mapped after Free")
 	}
 }
