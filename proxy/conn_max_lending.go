@@ -3,7 +3,8 @@ package proxy
 import "pen/state"
 
 // A TCP service with conn_max auto may exceed its share while less than half of the shared slots are in
-// use. Nothing is taken back, so the other half is what a hanging or flooded service leaves to the others.
+// use. Only idle half-closed connections give a slot back (evictBorrowers), so the other half is what a
+// hanging or flooded service leaves to the others.
 
 // credit says when a service may borrow. It is immutable. A nil credit allows nothing.
 type credit struct {
@@ -51,6 +52,11 @@ func (f *frontend) borrowedSlots() int {
 		return 0
 	}
 	return max(int(f.conns.Load())-f.settings.Load().ConnMax, 0)
+}
+
+// competesWith reports whether other has borrowed slots, and f may borrow too.
+func (f *frontend) competesWith(other *frontend) bool {
+	return f.credit.Load() != nil && other.borrowedSlots() > 0
 }
 
 // heldSlots returns f's conn_max and what it has borrowed. A protection that allows stalled peers a

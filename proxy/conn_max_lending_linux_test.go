@@ -2,14 +2,15 @@ package proxy
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"pen/state"
 )
 
 // newLender returns a proxy with 6,000 slots. The service fixed has 2,000, and eight others a share of 500.
-func newLender(t *testing.T) *testProxy {
-	s := newTestProxy(t, Options{Files: 12_000, Loops: 2}, startServer(t, "127.0.0.1:0", echo))
+func newLender(t *testing.T, serve func(duplex)) *testProxy {
+	s := newTestProxy(t, Options{Files: 12_000, Loops: 2, silence: brief}, startServer(t, "127.0.0.1:0", serve))
 	s.set(state.OptConnMax, state.Int(0))
 	for _, name := range []string{"a", "b", "c", "d", "e", "f", "udp", "fixed"} {
 		s.apply(state.AddService{Service: name}, setIn(name, state.OptConnMax, state.Int(0)))
@@ -27,7 +28,7 @@ func (s *testProxy) takeSlots(service string, most int) (n int) {
 }
 
 func TestServicesBorrowUpToHalfOfTheSharedSlots(t *testing.T) {
-	s := newLender(t)
+	s := newLender(t, echo)
 	for _, step := range []struct {
 		service string
 		want    int
@@ -45,7 +46,7 @@ func TestServicesBorrowUpToHalfOfTheSharedSlots(t *testing.T) {
 }
 
 func TestAWaitingClientBorrowsWhatAnotherServiceFrees(t *testing.T) {
-	s := newLender(t)
+	s := newLender(t, echo)
 	s.takeSlots("", 500)
 	s.takeSlots("a", 1500)
 	c := s.dial()
@@ -58,7 +59,7 @@ func TestAWaitingClientBorrowsWhatAnotherServiceFrees(t *testing.T) {
 }
 
 func TestStalledPeersCannotMakeAServiceBorrow(t *testing.T) {
-	s := newLender(t)
+	s := newLender(t, echo)
 	for service, tt := range map[string]struct{ busy, want int }{"a": {0, 250}, "b": {1200, 600}} {
 		s.takeSlots(service, tt.busy)
 		f, waiting := s.frontend(service), 0
@@ -68,5 +69,26 @@ func TestStalledPeersCannotMakeAServiceBorrow(t *testing.T) {
 		if waiting != tt.want || f.maxSlowClients() != tt.want {
 			t.Errorf("of %d connections, %d may lack a header and %d be slow, want %d", tt.busy, waiting, f.maxSlowClients(), tt.want)
 		}
+	}
+}
+
+func TestAHangingServiceGivesBackWhatItsClosedClientsHaveBorrowed(t *testing.T) {
+	s := newLender(t, func(duplex) { <-t.Context().Done() })
+	s.takeSlots("", 498)
+	s.dial()
+	for range 4 {
+		s.dial().Close()
+	}
+	eventually(t, "the silence is noticed", func() bool {
+		return len(slices.Concat(awaitLoops(s.engine, func(l *loop) []evictionTarget { return l.halfClosedConns(nil) })...)) == 4
+	})
+	s.takeSlots("a", 6000)
+	s.takeSlots("fixed", 6000)
+	if s.engine.evictConns(s.frontend("fixed"), 1); len(s.Connections("")) != 5 {
+		t.Error("a connection was evicted for a service that cannot borrow")
+	}
+	s.engine.evictConns(s.frontend("a"), 1)
+	if got := fmt.Sprint(len(s.Connections("")), s.takeSlots("a", 6000)); got != "2 3" {
+		t.Errorf("connections within the share, slots for the other service = %s, want 2 3", got)
 	}
 }

@@ -32,6 +32,7 @@ func (*loop) waitingClients(f *frontend) (n int) {
 
 // evictionTarget is a connection that may be evicted to admit a new client.
 type evictionTarget struct {
+	service *frontend
 	idleFor time.Duration // for how long nothing has moved
 	evict   func()
 }
@@ -48,6 +49,9 @@ func (e *engine) evictConns(f *frontend, n int) {
 		all = append(all, some...)
 	}
 	slices.SortFunc(all, func(a, b evictionTarget) int { return int(b.idleFor - a.idleFor) })
+	if f != nil {
+		all = evictBorrowers(all, f)
+	}
 	for _, c := range all[:min(n, len(all))] {
 		c.evict()
 	}
@@ -59,6 +63,26 @@ func (e *engine) evictConns(f *frontend, n int) {
 	}
 }
 
+// evictBorrowers evicts the targets of other services than f, as far as those exceed their shares, and
+// returns f's own. A hanging service whose clients have given up has nobody waiting, so it would keep
+// what f could borrow. One slot for each waiting client would not do: f gets none until the sum is below
+// the half.
+func evictBorrowers(all []evictionTarget, f *frontend) (own []evictionTarget) {
+	borrowed := map[*frontend]int{}
+	for _, c := range all {
+		borrowed[c.service] = c.service.borrowedSlots()
+	}
+	for _, c := range all {
+		if c.service == f {
+			own = append(own, c)
+		} else if borrowed[c.service] > 0 {
+			borrowed[c.service]--
+			c.evict()
+		}
+	}
+	return own
+}
+
 // stopEviction stops the probes that evictConns started, because no client is waiting any more.
 func (e *engine) stopEviction() {
 	for _, l := range e.runningLoops() {
@@ -67,14 +91,14 @@ func (e *engine) stopEviction() {
 }
 
 // halfClosedConns returns the connections of f (nil: any service) whose client has half-closed and
-// that have been idle for long.
+// that have been idle for long. It includes those of services that have borrowed what f could.
 func (l *loop) halfClosedConns(f *frontend) (all []evictionTarget) {
 	for _, t := range l.halfClosedQueue.evictable(func(t connRef) entryState {
 		c := l.conns.at(t.index)
 		switch {
 		case !l.isStillOpen(t):
 			return entryClosed
-		case f != nil && c.frontend != f, c.lastActive+ticks(c.frontend.backend.Silence()) > l.tick:
+		case f != nil && c.frontend != f && !f.competesWith(c.frontend), c.lastActive+ticks(c.frontend.backend.Silence()) > l.tick:
 			return entryBusy
 		case sock.Unacked(c.half[clientSide].fd) > 0 && l.lastProgress(c)+ticks(maxReaderPause) > l.tick:
 			return entryBusy // a slow reader
@@ -83,7 +107,7 @@ func (l *loop) halfClosedConns(f *frontend) (all []evictionTarget) {
 	}) {
 		c := l.conns.at(t.index)
 		active := c.lastActive
-		all = append(all, evictionTarget{time.Duration(l.tick-active) * tickLength, func() {
+		all = append(all, evictionTarget{c.frontend, time.Duration(l.tick-active) * tickLength, func() {
 			l.post(func(l *loop) {
 				if l.isStillOpen(t) && c.lastActive == active {
 					l.evict(c)
