@@ -172,6 +172,21 @@ func TestChangesSayWhatTheyUndo(t *testing.T) {
 	})
 }
 
+func TestTheRemovalOfARestrictionWarns(t *testing.T) {
+	inWorld(t, single, false, func(w *world) {
+		const site = baseSite + " / http"
+		w.changeOver()
+		w.put("users", "ann:$apr1$a$VEpBc9VHGUKwI9.yg13Iu0\n")
+		w.revises("apply -", w.site(site), "revision 1\n")
+		w.revises("apply -", w.site(site, "auth basic users / path /a request_rate 1/9"), "revision 2\n")
+		if reply := w.onSocket("apply - check", w.site(site, "auth basic users / path /a request_rate 2/9")); strings.Contains(reply, "removes") {
+			w.t.Errorf("got %q for a changed line, want no warning", reply)
+		}
+		w.revises("apply - check", w.site("service www", site, "auth basic users"), "warning: the change removes path /a request_rate from service www")
+		w.revises("rollback", noUpload, "warning: the change removes auth and path /a request_rate from service default")
+	})
+}
+
 func TestAFileThatOverrulesAListWarns(t *testing.T) {
 	inWorld(t, single, false, func(w *world) {
 		w.writeFile("acl p permit 192.0.2.7 / acl p permit 192.0.2.8 / acl 1 deny 192.0.2.9")

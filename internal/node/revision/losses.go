@@ -13,8 +13,9 @@ import (
 )
 
 // Losses returns a warning for each service that a change removes or renames, or that it leaves
-// without the certificate or the chain for a name, or without a revocation list. The views must have
-// their files. Certificates that are not stored are read from this machine.
+// without the certificate or the chain for a name, without a revocation list, or without one of its path
+// and auth lines. The views must have their files. Certificates that are not stored are read from this
+// machine.
 func Losses(before, after *state.View) (warnings []string) {
 	for _, old := range before.Services {
 		now := after.Service(old.Name)
@@ -34,6 +35,7 @@ func Losses(before, after *state.View) (warnings []string) {
 		if old.TLS != now.TLS || old.Files != now.Files {
 			warnings = slices.Concat(warnings, lostCertificates(old, now, after), lostRevocations(old, now))
 		}
+		warnings = append(warnings, lostRestrictions(old, now)...)
 	}
 	return warnings
 }
@@ -42,6 +44,19 @@ func shareAServer(a, b *state.Service) bool {
 	return slices.ContainsFunc(a.Servers, func(x state.Server) bool {
 		return x.Host != "" && slices.ContainsFunc(b.Servers, func(y state.Server) bool { return x.Host == y.Host && x.Port == y.Port })
 	})
+}
+
+func lostRestrictions(old, now *state.Service) []string {
+	var lost []string
+	for _, r := range old.Restrictions {
+		if _, stays := now.Restrictions.Find(r.Subject()); !stays {
+			lost = append(lost, r.Subject())
+		}
+	}
+	if len(lost) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the change removes %s from service %s", textfmt.And(lost), now.Name)}
 }
 
 func lostCertificates(old, now *state.Service, v *state.View) (warnings []string) {
