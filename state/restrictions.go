@@ -31,7 +31,7 @@ var RestrictionKeywords = []string{"deny", "client_acl", "request_rate", "auth"}
 
 // Restriction is a `path` or `auth` line, from level 8 on.
 type Restriction struct {
-	Path   string // as Path.String returns it; empty: all paths
+	Path   string // as ParseRestrictedPath returns it; empty: all paths
 	Kind   RestrictionKind
 	Value  string
 	Except string // paths that it leaves open, with blanks between them
@@ -96,22 +96,6 @@ func (r Restriction) List() List {
 	return l
 }
 
-// ParseRestrictedPath parses the path of a `path` line, and returns it as Restriction.Path has it.
-func ParseRestrictedPath(text string) (string, error) {
-	switch {
-	case strings.HasPrefix(text, "="):
-		return "", fmt.Errorf("%.80q: a restriction also covers all below its path, since servers run /a.php for /a.php/b: leave out the =", text)
-	case !strings.HasPrefix(text, "/"):
-		return "", fmt.Errorf("%.80q does not begin with /", text)
-	case strings.Contains(text, ";"):
-		return "", fmt.Errorf("%.80q: a path has no ;parameters", text)
-	}
-	if err := checkPatternPath(text); err != nil {
-		return "", fmt.Errorf("%.80q: %w", text, err)
-	}
-	return ParsePath(text).String(), nil
-}
-
 // Check returns an error if r is malformed, or could never apply.
 func (r Restriction) Check() error {
 	switch path, err := ParseRestrictedPath(cmp.Or(r.Path, "/")); {
@@ -156,13 +140,13 @@ func (r Restriction) checkQuery() error {
 
 func (r Restriction) checkExceptions() error {
 	for text := range strings.FieldsSeq(r.Except) {
-		_, err := ParseRestrictedPath(strings.TrimPrefix(text, "="))
-		switch open := ParsePath(text); {
+		open, err := ParseRestrictedPath(strings.TrimPrefix(text, "="))
+		switch {
 		case err != nil:
 			return fmt.Errorf("except %w", err)
 		case strings.Contains(text, "*"):
 			return fmt.Errorf("except %s: an open path has no *, since servers run /a.php for /a.php/b.css", text)
-		case open.Kind == PathSegments && open.Matches([]byte(r.Path)):
+		case text[0] != '=' && ParsePath(open).Matches([]byte(r.Path)):
 			return fmt.Errorf("except %s leaves everything open; =%[1]s would open only that page", text)
 		}
 	}

@@ -19,6 +19,7 @@ path / auth forward sso /check?a Remote-User Remote-Groups except /oauth2 =/
 path /admin client_acl office
 path /admin auth basic /admins
 path /login* request_rate 10/60 count
+path /voil%c3%a0%20é deny except /voilà%20é/a
 header response replace Location http:// https://
 header response append Set-Cookie ; $Secure
 server a 10.0.0.1:80
@@ -36,6 +37,7 @@ path /.git deny
 path /admin auth basic /admins
 path /admin client_acl office
 path /login* request_rate 10/60 count
+path /voilà%20é deny except /voilà%20é/a
 `)
 	if report := (Checker{}).Examine(first, read(t, restricted)); len(report) > 0 {
 		t.Errorf("got %v", report)
@@ -54,6 +56,12 @@ func TestMistakesInRestrictions(t *testing.T) {
 		"path admin deny":                   "does not begin with /",
 		"path =/a deny":                     "leave out the =",
 		"path /a?b deny":                    "has no query",
+		"path /caf%e9 deny":                 "is in UTF-8",
+		"path /a%2520 deny":                 "write * for that",
+		"path /a%2Fb deny":                  "no other spelling",
+		"path /a%20 deny":                   "no blank",
+		"path /%2e%2e/a deny":               "has no //",
+		"path /é deny except /%C3%A9":       "leaves everything open",
 		"path /a":                           "without a value",
 		"path /a deny office":               "write deny",
 		"path /a client_acl a b":            "write client_acl LIST",

@@ -18,6 +18,7 @@ import (
 type Path struct {
 	sent   []byte
 	folded []byte // decoded, in lower case, and without segments like "" and "."
+	normal []byte // folded after normalize; nil until a pattern needs it
 	loose  bool   // a server may drop segments that have a name
 	climbs bool   // because of a segment like ".."
 	odd    bool   // something else makes it unfit for an exception

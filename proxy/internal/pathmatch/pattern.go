@@ -2,6 +2,7 @@ package pathmatch
 
 import (
 	"bytes"
+	"net/url"
 	"strings"
 
 	"pen/state"
@@ -9,9 +10,15 @@ import (
 
 // Pattern is the paths that a restriction is about. It is immutable.
 type Pattern struct {
+	written spelling
+	others  *otherSpellings // nil for a path in ASCII without blanks
+	open    []state.Path
+}
+
+// spelling is one form of a pattern's path.
+type spelling struct {
 	initial byte // of the first segment, which rules out most paths at once; 0: it may be any
 	pieces  []piece
-	open    []state.Path
 }
 
 // piece is a segment of a pattern with its slash, or the part of one that is beside the wildcard.
@@ -23,8 +30,17 @@ type piece struct {
 
 // Compile returns the pattern of a restriction that has passed its Check.
 func Compile(r state.Restriction) Pattern {
-	before, after, wild := strings.Cut(strings.ToLower(r.Path), "*")
-	p := Pattern{pieces: piecesOf(before, false)}
+	path, _ := url.PathUnescape(r.Path) // Check has tried it
+	p := Pattern{written: spellingOf(strings.Map(fold, path)), others: otherSpellingsOf(path)}
+	for text := range strings.FieldsSeq(r.Except) {
+		p.open = append(p.open, state.ParsePath(asBrowsersSend(text)))
+	}
+	return p
+}
+
+func spellingOf(folded string) spelling {
+	before, after, wild := strings.Cut(folded, "*")
+	p := spelling{pieces: piecesOf(before, false)}
 	if len(before) > 1 {
 		p.initial = before[1]
 	}
@@ -32,9 +48,6 @@ func Compile(r state.Restriction) Pattern {
 		p.pieces[len(p.pieces)-1].partial = true
 	}
 	p.pieces = append(p.pieces, piecesOf(after, true)...)
-	for text := range strings.FieldsSeq(r.Except) {
-		p.open = append(p.open, state.ParsePath(text))
-	}
 	return p
 }
 
@@ -52,12 +65,15 @@ func piecesOf(text string, floats bool) (all []piece) {
 // Covers reports whether a server might read path as one that the pattern names, or as one below it.
 // It ignores the exceptions.
 func (p *Pattern) Covers(path *Path) bool {
-	rest := path.folded
-	if p.initial != 0 && !path.loose && (len(rest) < 2 || rest[1] != p.initial) {
+	return p.written.covers(path.folded, path.loose) || p.others != nil && p.others.cover(path)
+}
+
+func (p *spelling) covers(rest []byte, loose bool) bool {
+	if p.initial != 0 && !loose && (len(rest) < 2 || rest[1] != p.initial) {
 		return false
 	}
 	for i := range p.pieces {
-		end := p.pieces[i].find(rest, path.loose)
+		end := p.pieces[i].find(rest, loose)
 		if end < 0 {
 			return false
 		}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/text/unicode/norm"
+
 	"pen/state"
 )
 
@@ -26,6 +28,17 @@ func TestCovers(t *testing.T) {
 		{"/.*", "/.git/config /%2eenv", "/ /a.b /a/.b"},
 		{"/up/*.php", "/up/a.php /up/a/b.PHP/c /up/a.php.jpg /up/;a.php /up/%3fa.php /up/a.phpx/b.php", "/a.php /up/a.phpx /up/php"},
 		{"/*/edit", "/a/edit /a/b/edit/", "/a/editor /a/credit"},
+		{
+			"/café",
+			"/café /caf%C3%A9/a /CAF%c3%89 /caf%25c3%25a9 /cafe%CC%81 /CAFE%u0301 /caf%u00e9 /caf%E9 /caf%82 /a/../cafe%cc%81;x /café.html",
+			"/caf /cafe /cafeteria /cafés /cafè /a/café /tea%E9",
+		},
+		{"/cafe\u0301", "/café /caf%e9", "/cafe"},
+		{"/a%20b", "/a%20b /A%2520B/c /a+b /a%2Bb /a%u0020b", "/a /ab /a-b /a%20bc /a%ff"},
+		{"/straße/*.é", "/STRASSE/a.É /straẞe/a.é /stra%dfe/a.%e9", "/strasse/a.e"},
+		{"/Админ", "/админ /%e0%e4%ec%e8%ed", "/ /admin /адрес"},
+		{"/İş", "/iş /I%cc%87s%cc%a7 /%dd%fe", "/is"},
+		{"/😀", "/%F0%9F%98%80 /%ud83d%ude00", "/😁"},
 	} {
 		p := Compile(state.Restriction{Path: c.pattern})
 		for want, paths := range map[bool]string{true: c.covered, false: c.spared} {
@@ -39,11 +52,11 @@ func TestCovers(t *testing.T) {
 }
 
 func TestExcepts(t *testing.T) {
-	p := Compile(state.Restriction{Except: "/Open =/hook /.well-known"})
+	p := Compile(state.Restriction{Except: "/Open =/hook /.well-known /é%20a"})
 	for want, paths := range map[bool]string{
-		true: "/Open /Open/ /Open/a%20b.css /Open/%c3%a4 /hook /.well-known/a",
+		true: "/Open /Open/ /Open/a%20b.css /Open/%c3%a4 /hook /.well-known/a /%C3%A9%20a/b",
 		false: `/open /%4fpen /Opener /Open.php //Open /hook/ /hook/a /Open/.. /Open/../a /Open/%252e%252e/a /Open/..;/a /Open/a;b /Open/a%2fb
-			/Open/a\b /Open//a /Open/./a /Open/%c0%ae%c0%ae/a /Open/.%09./a /Open/a%00 /Open/a#b`,
+			/Open/a\b /Open//a /Open/./a /Open/%c0%ae%c0%ae/a /Open/.%09./a /Open/a%00 /Open/a#b /%E9%20a /%C3%A9+a`,
 	} {
 		for text := range strings.FieldsSeq(paths) {
 			if got := p.Excepts(new(Read([]byte(text)))); got != want {
@@ -77,7 +90,7 @@ var serverSteps = []func(string) string{
 }
 
 func FuzzReadings(f *testing.F) {
-	for _, seed := range []string{"a/b", "o/%2e%2e/A;x/b", "/h/a\\b", "a;%2fx/b", "o/x/..;/b", "x/y.c%00"} {
+	for _, seed := range []string{"a/b", "o/%2e%2e/A;x/b", "/h/a\\b", "a;%2fx/b", "o/x/..;/b", "x/y.c%00", "x/../%c3%89"} {
 		f.Add(seed, []byte{3, 5, 2, 6, 0, 1, 4})
 	}
 	f.Fuzz(func(t *testing.T, text string, steps []byte) {
@@ -86,13 +99,40 @@ func FuzzReadings(f *testing.F) {
 		for _, step := range steps[:min(len(steps), 12)] {
 			reading = serverSteps[int(step)%len(serverSteps)](reading)
 		}
-		for _, pattern := range []string{"/a", "/a/b", "/a*", "/*.c"} {
+		for _, pattern := range []string{"/a", "/a/b", "/a*", "/*.c", "/é"} {
 			if p := Compile(state.Restriction{Path: pattern}); state.ParsePath(pattern).Matches([]byte(reading)) && !p.Covers(&sent) {
 				t.Errorf("%s does not cover %q, which a server reads as %q", pattern, sent.sent, reading)
 			}
 		}
 		if p := Compile(state.Restriction{Except: "/o"}); p.Excepts(&sent) && !strings.HasPrefix(reading+"/", "/o/") {
 			t.Errorf("%q is open, but a server reads it as %q", sent.sent, reading)
+		}
+	})
+}
+
+func FuzzSpellings(f *testing.F) {
+	for _, seed := range []string{"café", "a%20b/*.É", "İß/ǰ", "写真（１）", "한%E3%80%80글*", "ᾳς"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		pattern, err := state.ParseRestrictedPath("/" + text)
+		if err != nil {
+			return
+		}
+		if again, err := state.ParseRestrictedPath(pattern); pattern != "" && (err != nil || again != pattern) {
+			t.Fatalf("%q is read again as %q, %v", pattern, again, err)
+		}
+		p := Compile(state.Restriction{Path: pattern})
+		plain, _ := url.PathUnescape(strings.Replace(pattern, "*", "0", 1))
+		for _, name := range []string{
+			plain, strings.ToUpper(plain), strings.ToLower(plain), norm.NFC.String(plain), norm.NFD.String(plain), strings.ReplaceAll(plain, " ", "+"),
+		} {
+			escaped := (&url.URL{Path: name}).EscapedPath()
+			for _, sent := range []string{name, escaped + "/a", "/a/.." + strings.ReplaceAll(escaped, "%", "%25")} {
+				if !p.Covers(new(Read([]byte(sent)))) {
+					t.Fatalf("%+q does not cover %+q", pattern, sent)
+				}
+			}
 		}
 	})
 }

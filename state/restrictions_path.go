@@ -1,0 +1,67 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// ParseRestrictedPath parses the path of a `path` line, and returns it as Restriction.Path has it: in
+// UTF-8, and with percent signs only for blanks.
+func ParseRestrictedPath(text string) (string, error) {
+	switch {
+	case strings.HasPrefix(text, "="):
+		return "", fmt.Errorf("%.80q: a restriction also covers all below its path, since servers run /a.php for /a.php/b: leave out the =", text)
+	case !strings.HasPrefix(text, "/"):
+		return "", fmt.Errorf("%.80q does not begin with /", text)
+	}
+	plain, err := unescapeRestrictedPath(text)
+	if err != nil {
+		return "", fmt.Errorf("%.80q: %w", text, err)
+	}
+	var word strings.Builder
+	for _, r := range plain {
+		if unicode.IsSpace(r) {
+			word.WriteString(url.PathEscape(string(r)))
+		} else {
+			word.WriteRune(r)
+		}
+	}
+	return ParsePath(word.String()).String(), nil
+}
+
+// unescapeRestrictedPath refuses the names that servers cut, split or decode in different ways.
+func unescapeRestrictedPath(text string) (string, error) {
+	plain, err := url.PathUnescape(text)
+	if err != nil || !utf8.ValidString(plain) {
+		return "", errors.New("a path is in UTF-8, with escapes such as %20 or %C3%A9")
+	}
+	shape := strings.Map(asciiShape, plain)
+	switch {
+	case strings.Contains(shape, ";"):
+		return "", errors.New("a path has no ;parameters")
+	case strings.ContainsAny(shape, `?#%\"`), strings.ContainsFunc(plain, unicode.IsControl):
+		return "", errors.New(`a path has no query, and no #, %, \, " or control character in a name: write * for that`)
+	case strings.Count(shape, "/") != strings.Count(text, "/"), strings.Count(shape, "*") != strings.Count(text, "*"):
+		return "", errors.New("a path has no other spelling of / or *")
+	case strings.Contains(shape, "/ "), strings.Contains(shape, "* "), strings.Contains(shape+"/", " /"):
+		return "", errors.New("a path has no blank after * or at either end of a name, where servers drop it: leave it out")
+	}
+	return plain, checkPatternPath(strings.ReplaceAll(shape, " ", "x"))
+}
+
+// asciiShape returns a character of ASCII that plays the same part in a path as r.
+func asciiShape(r rune) rune {
+	switch {
+	case unicode.IsSpace(r):
+		return ' '
+	case '\uff01' <= r && r <= '\uff5e': // ASCII in full width
+		return r - ('\uff01' - '!')
+	case r > unicode.MaxASCII:
+		return 'x'
+	}
+	return r
+}
