@@ -110,3 +110,17 @@ func (t *Transfers) SuccessorHolds(term uint64) bool {
 		return p.Leadership != nil && p.Leadership.Term > term && p.holds()
 	})
 }
+
+// SuccessorTakes reports whether the leader of a later term has taken the addresses, or can be expected
+// to. One that has fallen silent since its election cannot, and neither can a witness.
+func (t *Transfers) SuccessorTakes(term uint64) bool {
+	c := t.core.Load()
+	if c == nil || !t.HasSuccessor(term) {
+		return false
+	}
+	if t.self.status.load().lastHeld.Term > term || t.SuccessorHolds(term) {
+		return true
+	}
+	id, _ := c.elector.LeaderAfter(term)
+	return time.Since(c.elector.StatusOf(id).SpokeAt) < t.timeout.get()/2 && !t.peers.get(id).fitness().Capacity.IsZero()
+}

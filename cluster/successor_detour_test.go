@@ -46,3 +46,23 @@ func TestDetourGivesADrainedNodeNoAddresses(t *testing.T) {
 		}
 	})
 }
+
+// A slow provider may keep a new leader from holding for a long time.
+func TestOnlyALeaderThatCanHoldIsExpectedToTake(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.lan = lan.New()
+		leader, other, third := c.formThree()
+		before := leader.Lease().Term - 1
+		for range 20 {
+			if time.Sleep(c.hb / 3); !other.Transfers.SuccessorTakes(before) {
+				t.Fatal("an eligible leader is not expected to take the addresses")
+			}
+		}
+		other.Self.SetEligible(false, "check down")
+		third.Self.SetEligible(false, "check down")
+		time.Sleep(c.hb)
+		leader.Self.SetEligible(false, "check down")
+		await(t, "no successor to be expected", c.hb, func() bool { return !other.Transfers.SuccessorTakes(before) })
+	})
+}

@@ -125,7 +125,8 @@ func alongside(t *testing.T, test func(p *two, f *Fallback)) {
 		v := &Holder{
 			Leases: f, Address: kernel{p.world}, Traffic: p.world, Log: log, HeartbeatTimeout: func() time.Duration { return beat },
 			Eligible: f.Eligible, Superseded: func(cluster.Suspension) bool { return false }, OnChange: func() {},
-			NewLeader: p.led, SuccessorHolds: p.led, OnEvent: p.became, Continues: f.Follows, Resigning: func() bool { return false },
+			NewLeader: p.led, SuccessorHolds: p.led, SuccessorTakes: p.led,
+			OnEvent: p.became, Continues: f.Follows, Resigning: func() bool { return false },
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var all sync.WaitGroup

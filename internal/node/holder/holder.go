@@ -51,6 +51,8 @@ type Holder struct {
 	NewLeader func(term uint64) bool
 	// SuccessorHolds reports whether that new leader also holds the addresses.
 	SuccessorHolds func(term uint64) bool
+	// SuccessorTakes reports whether it has taken them, or can be expected to.
+	SuccessorTakes func(term uint64) bool
 	// Superseded reports whether another node has held the addresses during a suspension.
 	Superseded func(cluster.Suspension) bool
 	// Resigning reports whether this process is about to end.
@@ -271,7 +273,7 @@ func (v *Holder) transfer(ctx context.Context, term uint64) (drains bool) {
 		return false // the transfer failed; connections are unaffected
 	}
 	v.overdue.Store(false)
-	if over := v.NewLeader(term) || v.Resigning(); over && v.Address.State().Connected || v.barred() {
+	if over := v.SuccessorTakes(term) || v.Resigning(); over && v.Address.State().Connected || v.barred() {
 		v.withdraw(term)
 	} else { // nobody has taken over, or no reset would arrive; this node may hold again in a moment
 		v.removeAddrs(term)

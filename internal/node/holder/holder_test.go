@@ -175,7 +175,7 @@ const beat = 200 * time.Millisecond
 func (w *world) holder() *Holder {
 	return &Holder{
 		Leases: w, Address: kernel{w}, Traffic: w, Log: slog.New(slog.DiscardHandler), HeartbeatTimeout: func() time.Duration { return beat },
-		Eligible: func() bool { return true }, NewLeader: w.led, SuccessorHolds: w.led, OnEvent: w.became,
+		Eligible: func() bool { return true }, NewLeader: w.led, SuccessorHolds: w.led, SuccessorTakes: w.led, OnEvent: w.became,
 		Superseded: w.Superseded, OnChange: func() {}, Resigning: func() bool { return false },
 	}
 }

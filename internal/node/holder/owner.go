@@ -71,9 +71,10 @@ func NewOwner(c Config) *Owner {
 		Leases: o.fallback, Address: o.announcer, Traffic: c.Traffic, Log: c.Log,
 		HeartbeatTimeout: func() time.Duration { return c.Settings().HeartbeatTimeout },
 		Eligible:         o.mayBeginTerm,
-		NewLeader:        o.transfers.HasSuccessor, SuccessorHolds: o.transfers.SuccessorHolds, Continues: o.fallback.Follows,
+		NewLeader:        o.transfers.HasSuccessor, SuccessorHolds: o.transfers.SuccessorHolds, SuccessorTakes: o.transfers.SuccessorTakes,
 		BeforeServe: o.beforeServe, OnEvent: o.roles.Handle, Mandatory: c.Mandatory, Drain: c.Drain, Resigning: o.resigning.Load,
 		Superseded: o.transfers.Superseded, Unfenced: len(c.Addresses) == 0, OnChange: o.Recheck, OnLease: o.noteLease,
+		Continues: o.fallback.Follows,
 	}
 	return o
 }

@@ -118,6 +118,7 @@ type clusterSelf interface {
 // transfers is the part of cluster.Transfers.
 type transfers interface {
 	HasSuccessor(term uint64) bool
+	SuccessorTakes(term uint64) bool
 	SuccessorHolds(term uint64) bool
 	Superseded(cluster.Suspension) bool
 	Claim() cluster.Claim

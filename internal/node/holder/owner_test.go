@@ -79,6 +79,7 @@ func (s *surroundings) SetImpairment(why cluster.Impairment) { s.locked(func() {
 
 func (s *surroundings) SetHolderStatus(h cluster.HolderStatus) { s.locked(func() { s.published = h }) }
 func (s *surroundings) HasSuccessor(term uint64) bool          { return s.led(term) }
+func (s *surroundings) SuccessorTakes(term uint64) bool        { return s.led(term) }
 func (s *surroundings) SuccessorHolds(term uint64) bool        { return s.led(term) }
 func (s *surroundings) AdoptAffinity(state.Command)            { s.locked(func() { s.did("adopt") }) }
 
