@@ -1,0 +1,41 @@
+package holder
+
+import (
+	"time"
+
+	"pen/cluster"
+	"pen/vip"
+)
+
+// claimValid is how long another machine's claim of the address counts as evidence.
+const claimValid = 1500 * time.Millisecond
+
+// addrClaimed reports whether another machine has recently claimed the address. For a holder only
+// claims after it took the address count. For a standby only those count that came after a dead
+// peer's lease would have expired.
+func (f *Fallback) addrClaimed(e cluster.Evidence, s AnnouncerState, net vip.ProbeResult, now time.Time, hb time.Duration) bool {
+	age := now.Sub(net.Claimed)
+	if net.Claimed.IsZero() || age > claimValid {
+		return false
+	}
+	if e.Holds == cluster.HoldsNothing {
+		return f.outlivesPeer(age, e, hb)
+	}
+	if e.Holds == cluster.HoldsChallenger && net.Claimed.Before(f.since) {
+		return false // s.Since is of an earlier term until the address is held, and after a drain
+	}
+	return net.Claimed.After(s.Since.Add(f.AnnounceDelay))
+}
+
+// outlivesPeer reports whether a claim of that age is too new for a peer that died when it fell silent.
+func (f *Fallback) outlivesPeer(age time.Duration, e cluster.Evidence, hb time.Duration) bool {
+	return age < e.Silence-hb-f.AnnounceDelay
+}
+
+// ClaimedBy returns the MAC address of the machine that has just claimed an address, or "".
+func (f *Fallback) ClaimedBy() string {
+	if net := f.probe.Result(); time.Since(net.Claimed) < 2*claimValid {
+		return net.ClaimedBy
+	}
+	return ""
+}
