@@ -11,7 +11,7 @@ import (
 )
 
 // takeAddresses carries out `cluster takeover`: the operator declares that the other node of a pair
-// is off. It returns when this node holds the addresses; otherwise the order is withdrawn.
+// is off. It returns when this node holds the addresses; for errors, see holder.Owner.TakeOver.
 func (m *member) takeAddresses(ctx context.Context, by string) (string, error) {
 	switch s := m.node.Status(); {
 	case s.NotMemberReason != "":

@@ -408,7 +408,10 @@ func (s *site) followAdvice() bool {
 	m.ordered = m.ordered || takeover
 	m.drained = min(m.drained, maybe)
 	reply, ok := m.do(advice[1])
-	ok = ok || takeover && m.noToken && strings.Contains(reply, "keeps trying")
+	if takeover && m.noToken && strings.Contains(reply, "keeps trying") {
+		reply, _ = m.do(advice[1]) // a script that repeats the command must not be told of a success
+		ok = strings.Contains(reply, "keeps trying")
+	}
 	s.demand(adviceWorks, ok && (!takeover || m.answers()), "%s recommends %s, and replies: %s", m, advice[1], reply)
 	m.drained = no
 	m.recordUndrain(m)

@@ -26,7 +26,7 @@ func (o *Owner) TakeOver(ctx context.Context, undrain func(context.Context) erro
 		return ErrNoAddresses
 	}
 	o.fallback.Order(true)
-	if o.Role().Fallback {
+	if r := o.Role(); r.Fallback && r.State != Acquiring {
 		return nil
 	}
 	err := o.awaitAddresses(ctx, undrain)
