@@ -36,8 +36,8 @@ type Evidence struct {
 	SeparateLink bool
 	Gateway
 	Claimed bool // another machine has claimed the address on its segment since the peer fell silent
-	// ClaimExpiredFor is the time since such a claim has ceased to count; 0: there was none. The peer
-	// may have held the address, and reached the gateway, until then.
+	// ClaimExpiredFor is the time since such a claim has ceased to count and the probes have begun again;
+	// 0: there was none. The peer may have held the address, and reached the gateway, until then.
 	ClaimExpiredFor time.Duration
 	// Free is set when repeated probes for the address, sent for as long as DecideFallback asked
 	// for them, got no answer.

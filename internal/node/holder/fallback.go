@@ -70,6 +70,7 @@ type Fallback struct {
 	confirmed    time.Time         // when the evidence last allowed holding the address
 	lastRun      time.Time         // of evaluate
 	runningSince time.Time         // since when evaluate has run without a gap
+	waitedAt     time.Time         // of the last evaluation that allowed no probe for the address
 	aliveSentAt  time.Time         // of the last SendAlive
 	term         uint64            // of the lease, while holding is HoldsQuorum
 	holdTime     time.Duration     // for how long this node may hold, from confirmed on
@@ -344,16 +345,16 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 		e.Holds = cluster.HoldsQuorum
 	}
 	e.Claimed = f.addrClaimed(e, state, net, now, f.heartbeat)
-	if age := now.Sub(net.Claimed); age > claimValid && f.outlivesPeer(age, e, f.heartbeat) {
-		e.ClaimExpiredFor = age - claimValid
-	}
+	e.ClaimExpiredFor = f.claimExpiredFor(e, net, now)
 	d := cluster.DecideFallback(e, f.heartbeat)
 	useDisk := f.holding == cluster.HoldsNothing && !eligible && f.wouldAcquireIfEligible(e)
 	f.act(now, l, e, d, newest)
 	f.unblockVotes(now, l, state)
 	right, grant, since := f.holding, f.grant, f.since
 	decisionChanged := d.Act != f.decision.Act || d.Why != f.decision.Why
-	f.decision = d
+	if f.decision = d; d.Act == cluster.ActWait {
+		f.waitedAt = now
+	}
 	f.report(now, d, was, decisionChanged, e)
 	sendAlive := (withoutQuorum(right) || seen.Silence > f.heartbeat/2) && seen.Pair && (enabled || e.Ordered) && now.Sub(f.aliveSentAt) >= f.heartbeat/2
 	if sendAlive {

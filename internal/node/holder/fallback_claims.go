@@ -27,6 +27,16 @@ func (f *Fallback) addrClaimed(e cluster.Evidence, s AnnouncerState, net vip.Pro
 	return net.Claimed.After(s.Since.Add(f.AnnounceDelay))
 }
 
+// claimExpiredFor returns cluster.Evidence.ClaimExpiredFor. A holder need not claim the address unasked,
+// so the time without probes does not count. It is called with mu held.
+func (f *Fallback) claimExpiredFor(e cluster.Evidence, net vip.ProbeResult, now time.Time) time.Duration {
+	age := now.Sub(net.Claimed)
+	if age <= claimValid || !f.outlivesPeer(age, e, f.heartbeat) {
+		return 0
+	}
+	return max(min(age-claimValid, now.Sub(f.waitedAt)), time.Nanosecond)
+}
+
 // outlivesPeer reports whether a claim of that age is too new for a peer that died when it fell silent.
 func (f *Fallback) outlivesPeer(age time.Duration, e cluster.Evidence, hb time.Duration) bool {
 	return age < e.Silence-hb-f.AnnounceDelay

@@ -483,3 +483,20 @@ func TestAChallengerWaitsOutAHolderThatOnlyAnsweredProbes(t *testing.T) {
 		}
 	})
 }
+
+// A node that sends no probes gets no answers, so the age of the last claim says nothing of the holder.
+func TestAChallengerWaitsOutAHolderAfterAPauseInItsProbes(t *testing.T) {
+	alongside(t, func(p *two, f *Fallback) {
+		p.change(func() { p.seen.Silence, p.net.Claimed, p.drained = time.Minute, time.Now(), true })
+		time.Sleep(3 * claimValid)
+		p.change(func() { p.drained, p.net.Free = false, true })
+		time.Sleep(cluster.FallbackHoldTime(beat))
+		if f.Lease().Valid || !p.probing() {
+			t.Errorf("while the other may hold: holds %t, probes %t", f.Lease().Valid, p.probing())
+		}
+		time.Sleep(2 * beat)
+		if !f.Lease().Valid {
+			t.Error("does not take over")
+		}
+	})
+}
