@@ -19,7 +19,7 @@ func (t *Transfers) situation(c *raftCore) succession.Situation {
 	irreplaceable := c.elector.DiskStuck() && !t.peers.othersCanElect(c)
 	s := succession.Situation{
 		Self: succession.Leader{
-			Standing: own.standing, Holding: own.holder.Holding, Drained: view.Drained(c.id),
+			Standing: own.standing, Holding: own.holder.Holding, Keeps: own.holder.Keeps, Drained: view.Drained(c.id),
 			Witness: t.peerList.Load().self.Witness, Unlisted: t.members.membership(c).selfUnlisted(),
 			LastHolder: own.lastHeld.wasOn(parseID(c.id), t.peerList.Load().self.Addr), SucceedsHolder: t.succeedsHolder(own.lastHeld),
 		},
@@ -32,7 +32,7 @@ func (t *Transfers) situation(c *raftCore) succession.Situation {
 	add := func(id string, p peer) {
 		s.Others = append(s.Others, succession.Node{
 			ID: id, Fitness: p.fitness(), Standing: p.Standing, Rank: p.rank(),
-			Voter: slices.Contains(voters, id), Alive: p.alive(), Drained: view.Drained(id),
+			Voter: slices.Contains(voters, id), Alive: p.alive(), Drained: view.Drained(id), Keeps: p.Holder.unpack(p.at).Keeps,
 			LastHolder: own.lastHeld.wasOn(parseID(id), p.hello.Addr) && (p.heldLast() && p.LastHeld.Term == own.lastHeld.Term || !p.alive()),
 			Lagging:    p.Applied+successorMaxLag < last || !c.peers.connected(id) || t.peers.unheardDrain(p) != "",
 			InBackoff:  p.inBackoff(now), DiskStuck: p.DiskStuck, Prospects: idTexts(p.Prospects), Refused: idTexts(p.Refused),

@@ -61,7 +61,7 @@ func (s *site) useConnections() {
 	})
 	for _, m := range s.servingNodes() {
 		for _, kind := range []connectionKind{idleConnection, busyConnection, udpFlow} {
-			if kind == udpFlow && m.drained != no && !m.answers() {
+			if kind == udpFlow && s.is("pair") && m.drained != no && !m.answers() {
 				continue // if its successor fails, it is suspended before its fence closes, and the flow only stalls
 			}
 			if i := slices.IndexFunc(s.connections, func(c *connection) bool { return c.through == m.process && c.kind == kind }); i >= 0 {

@@ -22,6 +22,7 @@ var (
 		{anySite, "BREAK NODE; SPAN; repair-disk all, BREAK NODE; PAUSE; CUT all; SPAN; reconnect all; rest; repair-disk all", ""},
 		{anySite, "lose-servers NODE; SPAN; regain-servers all, lose-route NODE; SPAN; regain-route all", ""},
 		{oneServes, "transfer holder; PAUSE; CUT all; SPAN; reconnect all, drain holder; CUT standby; SPAN; reconnect all; rest; undrain all", ""},
+		{oneServes, "drain holder; await answers false; CUT standby; SPAN; reconnect all; rest; undrain all, drain all; rest; CUT holder; SPAN; reconnect all; rest; undrain all", ""},
 		{"pair", "CUT holder; SPAN; reconnect all, power-off NODE; SPAN; start all, power-off NODE; SPAN; stop holder; wait 8s; start all", ""},
 		{"pair", "stop-router; SPAN; start-router, stop standby; PAUSE; stop-router; SPAN; rest; start-router", ""},
 		{"pair", "stop standby; wait 5s; CUT all; SPAN; reconnect all; stop-router; rest; start all; start-router", ""},

@@ -208,7 +208,10 @@ func (s *site) unentitled() string {
 
 func (s *site) unserved() string {
 	for _, a := range virtual {
-		if able := s.all(func(m *machine) bool { return (m.couldServe(a) || m == s.incumbent && m.has(a)) && m.expects(a) }); len(able) > 0 && !s.isStuck() && !s.isServed(a) {
+		able := s.all(func(m *machine) bool {
+			return (m.couldServe(a) || (m == s.incumbent || m.couldResume()) && m.has(a)) && m.expects(a)
+		})
+		if len(able) > 0 && !s.isStuck() && !s.isServed(a) {
 			return fmt.Sprintf("%s is not served, although %v could", a, able)
 		}
 	}

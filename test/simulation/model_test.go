@@ -165,6 +165,14 @@ func (m *machine) couldServe(a netip.Addr) bool {
 	return m.isEligible() && m.isSound() && m.has(a) && m.mayTake()
 }
 
+// couldResume reports whether m is the last holder, still has its connections, and could serve again. A
+// drain does not prevent that, if it has a quorum, and no failed disk or cut link is in the way.
+func (m *machine) couldResume() bool {
+	s := m.site
+	interrupted := s.lastHolder == m.process && m.mayResetAt.Before(m.answeredAt) && !s.is("anycast")
+	return interrupted && m.isSound() && m.mayTake() && m.hasQuorum() && s.disksWork() && len(m.cutFrom) == 0
+}
+
 // expects reports whether m knows a to be "one of the holder's addresses". Any other may stem from
 // an old file, and is only reported as unheld.
 func (m *machine) expects(a netip.Addr) bool { return a == virtual[0] || m.knowsHeld || m.answers() }

@@ -117,7 +117,9 @@ func (s Situation) WouldServe() bool {
 	return s.Self.Holding || !s.Self.Capacity.IsZero() && (!s.Self.Drained || s.overridesDrain())
 }
 
-func (s Situation) overridesDrain() bool { return s.Self.SucceedsHolder || s.isUnrelieved() }
+func (s Situation) overridesDrain() bool {
+	return s.Self.SucceedsHolder || s.Self.LastHolder && s.Self.Keeps || s.isUnrelieved()
+}
 
 // Where a provider moves the addresses, a node may lead and still not get their traffic. The
 // provider then goes on sending it to the last holder, which can serve without the provider's API.
@@ -129,11 +131,12 @@ func (s Situation) isStranded() bool { return s.Self.Standing == Failing && !s.S
 // that back from a successor that serves nobody.
 func (s Situation) keepsClients() bool { return s.isStranded() && s.Self.LastHolder }
 
-// isOwed reports whether n is the last holder, the provider refuses another node, and the leader holds
-// nothing.
+// isOwed reports whether n is the last holder, the leader holds nothing, and either the provider refuses
+// another node, or n is drained and still waits for a successor.
 func (s Situation) isOwed(n Node) bool {
 	isRefused := func(o Node) bool { return o.ID != n.ID && o.Alive && o.Standing == Failing }
-	return n.LastHolder && (s.isStranded() || s.OwnCapacity().IsZero() && slices.ContainsFunc(s.Others, isRefused))
+	unrelieved := n.Drained && n.Alive && n.Keeps || slices.ContainsFunc(s.Others, isRefused)
+	return n.LastHolder && (s.isStranded() || s.OwnCapacity().IsZero() && unrelieved)
 }
 
 // returnsTo reports whether n is owed the addresses, and could serve again. n must know that itself,

@@ -147,8 +147,9 @@ type Claim struct {
 	// Contested means that taking them would be a move, and another voter is alive that is neither
 	// drained nor a witness, whether or not it is eligible now.
 	Contested bool
-	// OverridesDrain means that it takes them even if it is drained. It was their last holder and the
-	// provider refuses its successors, or it was drained while they were on their way to it.
+	// OverridesDrain means that it takes them even if it is drained. It was drained while they were on
+	// their way to it, or it was their last holder and either still has its connections, or the provider
+	// refuses its successors.
 	OverridesDrain bool
 }
 

@@ -41,6 +41,7 @@ type Leader struct {
 	Unlisted       bool // `peers` no longer names it
 	LastHolder     bool // no node has held the addresses after it
 	SucceedsHolder bool // the last holder has transferred to it, and it has not held since
+	Keeps          bool // it holds nothing, but still has the connections of its last term
 }
 
 // Node is another node, by its last report.
@@ -57,6 +58,7 @@ type Node struct {
 	Lagging    bool // it is far behind, not connected, or cut off from a draining node
 	InBackoff  bool // a transfer to it has just failed
 	DiskStuck  bool
+	Keeps      bool // see Leader
 	Suspended  bool // it has held last, keeps its connections, and asks for the addresses back
 	Awaited    bool // it may be Suspended, and its report is about to arrive
 
