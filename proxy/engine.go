@@ -41,6 +41,7 @@ type engine struct {
 	draining   context.Context // canceled when Drain begins
 	beginDrain context.CancelFunc
 	movedAway  atomic.Bool // the mode is Draining
+	disowned   atomic.Bool // see Proxy.OwnsConnections
 	suspended  atomic.Bool // the mode is Suspended; standby is set too
 
 	standby   atomic.Bool // no clients are accepted, but see servesInAnyMode
@@ -92,6 +93,7 @@ func newEngine(p *Proxy) *engine {
 	e.localPorts.Current(time.Now()) // reads the port range now, before any chroot
 	e.unprotected.inherited = wait.NewSignal()
 	e.standby.Store(p.opts.Standby)
+	e.disowned.Store(p.opts.Standby)
 	e.paused.Store(p.opts.Paused)
 	e.listeners.Store(&map[int32]*listener{})
 	return e

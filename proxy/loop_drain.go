@@ -15,6 +15,7 @@ func (e *engine) enterDraining() bool {
 	if e.standby.Load() && !e.suspended.Load() {
 		return false
 	}
+	e.disowned.Store(true)
 	e.movedAway.Store(true)
 	e.standby.Store(false)
 	e.suspended.Store(false)

@@ -17,6 +17,7 @@ const maxBacklog = 1 << 16
 func (e *engine) activate() {
 	e.standbyMu.Lock()
 	defer e.standbyMu.Unlock()
+	e.disowned.Store(false)
 	e.movedAway.Store(false)
 	e.standby.Store(false)
 	e.suspended.Store(false)
@@ -31,6 +32,7 @@ func (e *engine) suspend() {
 	defer e.standbyMu.Unlock()
 	e.suspended.Store(true)
 	e.standby.Store(true)
+	e.movedAway.Store(false)
 	for _, ln := range *e.listeners.Load() {
 		ln.applyStandby(e)
 	}
@@ -44,6 +46,7 @@ func (e *engine) suspend() {
 func (e *engine) enterStandby() {
 	e.standbyMu.Lock()
 	defer e.standbyMu.Unlock()
+	e.disowned.Store(true)
 	e.standby.Store(true)
 	e.suspended.Store(false)
 	e.movedAway.Store(false)
@@ -77,14 +80,8 @@ func (e *engine) isStandby() bool { return e.standby.Load() }
 // isServing reports whether the mode is Serving.
 func (e *engine) isServing() bool { return !e.standby.Load() && !e.movedAway.Load() }
 
-// ownsConnections reports whether the mode is Serving or Suspended. It reads the flag twice, so that
-// a concurrent change between the two goes unnoticed in either direction.
-func (e *engine) ownsConnections() bool {
-	if e.suspended.Load() {
-		return true
-	}
-	return e.isServing() || e.suspended.Load()
-}
+// ownsConnections implements Proxy.OwnsConnections.
+func (e *engine) ownsConnections() bool { return !e.disowned.Load() }
 
 // applyStandby makes ln serve, drain or stand by, as the engine does. open publishes a listener
 // before it calls this, so a concurrent change of role cannot miss it.

@@ -33,7 +33,7 @@ const (
 
 	// Suspended is Standby for new clients, but keeps the connections and flows, promoted ones too: the
 	// addresses are gone, and may come back. Services with `on_down reset` are checked as in Serving,
-	// and see runLockRelease. It can be entered only from Serving.
+	// and see runLockRelease. It can be entered from Serving, or from Draining if the move has failed.
 	Suspended
 )
 
@@ -62,7 +62,7 @@ func (p *Proxy) SetMode(m Mode) {
 			p.wakeIdlers()
 		}
 	case Suspended:
-		if !p.OwnsConnections() {
+		if p.engine.isStandby() && !p.engine.suspended.Load() {
 			return
 		}
 		for _, f := range *p.frontends.Load() {
@@ -78,8 +78,8 @@ func (p *Proxy) SetMode(m Mode) {
 	p.health.Update()
 }
 
-// OwnsConnections reports whether the mode is Serving or Suspended. In the others, the connections of
-// `survive` are left to another node.
+// OwnsConnections reports whether the mode is Serving, or Suspended directly after that. Otherwise the
+// connections of `survive` have been left to another node.
 func (p *Proxy) OwnsConnections() bool { return p.engine.ownsConnections() }
 
 // serving reports whether the mode is Serving.

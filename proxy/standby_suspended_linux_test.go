@@ -40,6 +40,18 @@ func TestSuspendedConnections(t *testing.T) {
 	}
 }
 
+// A move leaves the connections of survive to the successor, so the next term must inherit them.
+func TestASuspensionAfterAFailedMoveOwnsNoConnections(t *testing.T) {
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
+	s.SetMode(Draining)
+	if s.SetMode(Suspended); s.OwnsConnections() {
+		t.Error("it owns the connections that it has left")
+	}
+	if s.SetMode(Serving); !s.OwnsConnections() {
+		t.Error("it serves, and owns no connections")
+	}
+}
+
 func TestAConnectBehindTheFenceBlamesNoServer(t *testing.T) {
 	needNativeSockets(t)
 	tier.NeedProgram(t, "nft")

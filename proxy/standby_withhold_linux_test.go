@@ -65,6 +65,8 @@ func TestBytesWithoutALease(t *testing.T) {
 		{"it resumes late", func(s *testProxy, _ duplex) { s.resumeLate() }, true},
 		{"it resumes after a half-close", func(s *testProxy, c duplex) { c.CloseWrite(); s.resumeLate() }, true},
 		{"it resumes after another's reset", func(s *testProxy, c duplex) { s.vanish(c); s.resumeLate() }, false},
+		{"it resumes after a failed move", func(s *testProxy, _ duplex) { s.SetMode(Draining); s.resumeLate() }, true},
+		{"the successor has reset, and failed", func(s *testProxy, c duplex) { s.SetMode(Draining); s.vanish(c); s.resumeLate() }, false},
 		{"the node gives up", func(s *testProxy, _ duplex) { s.SetMode(Standby) }, false},
 		{"the client is still there", func(s *testProxy, _ duplex) { s.lateDrain() }, true},
 		{"the client has closed", func(s *testProxy, c duplex) { c.CloseWrite(); s.lateDrain() }, false},
