@@ -138,6 +138,9 @@ func listsClose(options []byte) bool {
 func isConnectionLogin(value []byte) bool {
 	for item := range bytes.SplitSeq(value, []byte(",")) {
 		scheme := trimBlanks(item)
+		if len(scheme) == 0 || lower(scheme[0]) != 'n' { // spares Basic and Bearer the search
+			continue
+		}
 		if i := bytes.IndexAny(scheme, " \t"); i >= 0 {
 			scheme = scheme[:i]
 		}

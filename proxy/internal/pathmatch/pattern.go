@@ -10,16 +10,14 @@ import (
 
 // Pattern is the paths that a restriction is about. It is immutable.
 type Pattern struct {
+	initial byte // of the first segment, which rules out most paths at once; 0: it may be any
 	written spelling
 	others  *otherSpellings // nil for a path in ASCII without blanks
 	open    []state.Path
 }
 
 // spelling is one form of a pattern's path.
-type spelling struct {
-	initial byte // of the first segment, which rules out most paths at once; 0: it may be any
-	pieces  []piece
-}
+type spelling []piece
 
 // piece is a segment of a pattern with its slash, or the part of one that is beside the wildcard.
 type piece struct {
@@ -31,7 +29,11 @@ type piece struct {
 // Compile returns the pattern of a restriction that has passed its Check.
 func Compile(r state.Restriction) Pattern {
 	path, _ := url.PathUnescape(r.Path) // Check has tried it
-	p := Pattern{written: spellingOf(strings.Map(fold, path)), others: otherSpellingsOf(path)}
+	folded := strings.Map(fold, path)
+	p := Pattern{written: spellingOf(folded), others: otherSpellingsOf(path)}
+	if len(folded) > 1 && folded[1] != '*' && p.others == nil {
+		p.initial = folded[1]
+	}
 	for text := range strings.FieldsSeq(r.Except) {
 		p.open = append(p.open, state.ParsePath(asBrowsersSend(text)))
 	}
@@ -40,15 +42,11 @@ func Compile(r state.Restriction) Pattern {
 
 func spellingOf(folded string) spelling {
 	before, after, wild := strings.Cut(folded, "*")
-	p := spelling{pieces: piecesOf(before, false)}
-	if len(before) > 1 {
-		p.initial = before[1]
-	}
+	pieces := piecesOf(before, false)
 	if wild && !strings.HasSuffix(before, "/") {
-		p.pieces[len(p.pieces)-1].partial = true
+		pieces[len(pieces)-1].partial = true
 	}
-	p.pieces = append(p.pieces, piecesOf(after, true)...)
-	return p
+	return append(pieces, piecesOf(after, true)...)
 }
 
 func piecesOf(text string, floats bool) (all []piece) {
@@ -65,15 +63,15 @@ func piecesOf(text string, floats bool) (all []piece) {
 // Covers reports whether a server might read path as one that the pattern names, or as one below it.
 // It ignores the exceptions.
 func (p *Pattern) Covers(path *Path) bool {
+	if p.initial != 0 && !path.loose && (len(path.folded) < 2 || path.folded[1] != p.initial) {
+		return false
+	}
 	return p.written.covers(path.folded, path.loose) || p.others != nil && p.others.cover(path)
 }
 
-func (p *spelling) covers(rest []byte, loose bool) bool {
-	if p.initial != 0 && !loose && (len(rest) < 2 || rest[1] != p.initial) {
-		return false
-	}
-	for i := range p.pieces {
-		end := p.pieces[i].find(rest, loose)
+func (s spelling) covers(rest []byte, loose bool) bool {
+	for i := range s {
+		end := s[i].find(rest, loose)
 		if end < 0 {
 			return false
 		}
