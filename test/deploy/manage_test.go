@@ -396,7 +396,7 @@ func TestComingFromPen(t *testing.T) {
 	if err != nil {
 		t.Errorf("classic: %s, %v", out, err)
 	}
-	must(t, os.WriteFile(m.at("etc/pen.conf"), []byte(blocks(t, migration(t), "pen")[2]), 0o644))
+	must(t, os.WriteFile(m.at("etc/pen.conf"), []byte(blocks(t, migration(t), "pen")[0]), 0o644))
 	s.checked(m)
-	m.types("pen --check --offline -F " + rig.WriteFile(t, m.Dir, "site.conf", blocks(t, migration(t), "pen")[3]))
+	m.types("pen --check --offline -F " + rig.WriteFile(t, m.Dir, "site.conf", blocks(t, migration(t), "pen")[2]))
 }
