@@ -90,8 +90,11 @@ func clusterOutput(t *testing.T, bin string) map[string]string {
 	if err := json.Unmarshal([]byte(ask("cluster", "json")), &all); err != nil {
 		t.Fatal(err)
 	}
-	// Whether a connection was refused while the nodes started, or a node still waits, is up to chance.
-	byChance := func(k string) bool { return strings.HasPrefix(k, ".refused") || strings.HasPrefix(k, ".waits ") }
+	// Whether a connection was refused while the nodes started, a node still waits, or another move would
+	// meet an obstacle just now, is up to chance.
+	byChance := func(k string) bool {
+		return strings.HasPrefix(k, ".refused") || strings.HasPrefix(k, ".waits ") || strings.Contains(k, ".move_obstacle ")
+	}
 	got["cluster json"] = strings.Join(slices.DeleteFunc(keys("", all), byChance), "\n")
 	text, err := holder.Run(t.Context(), "curl", "-s", "http://127.0.0.1:9100/metrics")
 	if err != nil {

@@ -27,10 +27,10 @@ func TestExceptionsAreNarrow(t *testing.T) {
 		"a move after the switch's pause": {imported, lasting(frontSwitch, silent, 0.4), moved, established, 0, 0, lost},
 		"the old holder returns":          {imported, lasting(holder, unplugged, 5), movedBack, established, 0, 6 * s, lost},
 		"a session in a takeover":         {imported, lasting(holder, off, 5), moved, session, 0, 0, lost},
-		"its server is unreachable":       {recipe, lasting(oneServer, silent, 8), nil, established, 0, 0, pastSilence},
+		"its server is unreachable":       {recipe, lasting(oneServer, silent, 34), nil, established, 0, 0, pastSilence},
 		"the same, within the limit":      {imported, lasting(oneServer, silent, 8), nil, established, 0, 0, lost},
-		"all servers are unreachable":     {recipe, lasting(allServers, silent, 8), nil, established, 0, 0, lost},
-		"its server only fails checks":    {recipe, lasting(oneServer, frozen, 8), nil, established, 0, 0, lost},
+		"all servers are unreachable":     {recipe, lasting(allServers, silent, 34), nil, established, 0, 0, lost},
+		"its server only fails checks":    {recipe, lasting(oneServer, frozen, 34), nil, established, 0, 0, lost},
 		"a user finds its server down":    {imported, lasting(oneServer, silent, 8), nil, session, 0, 0, pastConnect},
 		"a user of the other server":      {imported, lasting(oneServer, silent, 8), nil, session, 1, 0, lost},
 		"a restart within the retries":    {imported, lasting(oneServer, refusing, 1), nil, session, 0, 0, lost},
@@ -44,7 +44,7 @@ func TestExceptionsAreNarrow(t *testing.T) {
 	}
 }
 
-// TestEndsAreJudged: a server loses power at 2.5 s, and its clients must be freed by 14.5 s.
+// TestEndsAreJudged: a server loses power at 2.5 s, and its clients must be freed by 40.5 s.
 func TestEndsAreJudged(t *testing.T) {
 	const s = time.Second
 	dead, sound := serverName(0), serverName(1)
@@ -58,17 +58,17 @@ func TestEndsAreJudged(t *testing.T) {
 		record record
 		want   []outcome
 	}{
-		"a reset in time":              {record{users: waited(dead, 14*s)}, []outcome{freed}},
-		"a late reset":                 {record{users: waited(dead, 15*s)}, []outcome{hung}},
-		"a new client hangs":           {record{users: waited("", 15*s)}, []outcome{hung}},
-		"a long poll at the other one": {record{users: waited(sound, 15*s)}, nil},
+		"a reset in time":              {record{users: waited(dead, 40*s)}, []outcome{freed}},
+		"a late reset":                 {record{users: waited(dead, 41*s)}, []outcome{hung}},
+		"a new client hangs":           {record{users: waited("", 41*s)}, []outcome{hung}},
+		"a long poll at the other one": {record{users: waited(sound, 41*s)}, nil},
 		"a lost write":                 {record{users: writer, arrivals: []arrival{{s, dead, 0, 1}, {s, sound, 0, 3}}}, []outcome{inOrder, inOrder}},
 		"an old write":                 {record{users: writer, arrivals: []arrival{{s, sound, 0, 3}, {s, dead, 0, 2}}}, []outcome{inOrder, overtaken}},
 		"data for the other server":    {record{users: writer, arrivals: []arrival{{9 * s, sound, 0, 1}}, reports: []report{closed}}, []outcome{inOrder, final}},
 		"data after close":             {record{users: writer, arrivals: []arrival{{9 * s, dead, 0, 1}}, reports: []report{closed}}, []outcome{inOrder, untrue}},
 		"the same with a warning":      {record{users: writer, arrivals: []arrival{{9 * s, dead, 0, 1}}, reports: []report{warning}}, []outcome{inOrder, warned}},
 	} {
-		c.record.faults = []fault{lasting(oneServer, off, 20)}
+		c.record.faults = []fault{lasting(oneServer, off, 46)}
 		var got []outcome
 		for _, v := range c.record.verdicts(&plan{source: recipe, groups: []group{{port: tcpStorePort}}}) {
 			got = append(got, v.outcome)
