@@ -115,7 +115,7 @@ func TestManual(t *testing.T) {
 	if err != nil || tier.Quick(t) {
 		return // the form is all that is left to check
 	}
-	cmd := exec.CommandContext(t.Context(), groff, "-man", "-Tascii", "-ww")
+	cmd := exec.CommandContext(t.Context(), groff, "-man", "-Tutf8", "-ww")
 	cmd.Stdin = strings.NewReader(".TH PEN 1\n.SH WORDS\n" + roff + ".SH OPTIONS\n" + OptionsRoff())
 	var complaints strings.Builder
 	cmd.Stderr = &complaints

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // WordsRoff is the keywords of the file as sections of a manual page, in man's macros.
@@ -127,8 +128,18 @@ func wrapRoff(line, breaks, joint string) string {
 	return strings.TrimSuffix(line[:end]+joint, " ") + "\n" + wrapRoff(asText(line[end:]), breaks, joint)
 }
 
-// roff escapes roff's special characters.
-func roff(s string) string { return asText(strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(s)) }
+// roff escapes roff's special characters, and those beyond ASCII, since groff does not read UTF-8.
+func roff(s string) string {
+	var escaped strings.Builder
+	for _, r := range strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(s) {
+		if r > unicode.MaxASCII {
+			fmt.Fprintf(&escaped, `\[u%04X]`, r)
+		} else {
+			escaped.WriteRune(r)
+		}
+	}
+	return asText(escaped.String())
+}
 
 // asText keeps roff from reading a line as a request.
 func asText(line string) string {

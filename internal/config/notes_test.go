@@ -134,7 +134,8 @@ func TestNotesHaveEveryCheckAndServerKey(t *testing.T) {
 
 func TestEveryFormHasAllNotes(t *testing.T) {
 	plain := strings.NewReplacer(`\fB`, "", `\fR`, "", `\&`, "", `\e`, `\`, `\-`, "", "-", "", "`", "", "|", "", ":", "", "#", "", " ", "", "\n", "").Replace
-	man, pages := plain(WordsRoff()+CommandsRoff()), ReferencePages()
+	unescaped := strings.NewReplacer(`\[u00E9]`, "é", `\[u00DF]`, "ß").Replace
+	man, pages := plain(unescaped(WordsRoff()+CommandsRoff())), ReferencePages()
 	for _, page := range topics() {
 		reference := plain(withoutLinks(pages[page.file()]))
 		for _, n := range page.notes {
