@@ -84,7 +84,8 @@ func (s *site) judgeTake(m *machine) {
 	excused := time.Since(m.drainedAt) <= s.moveGap() || s.lastHolder == m.process || s.provider[virtual[0]] == m
 	s.demand(staysDrained, m.drained != yes || excused, "%s is drained, and takes the addresses", m)
 	if last := s.lastHolder; last != nil && last != m.process && !s.is("anycast") {
-		s.demand(goesOn, last.mayBeReplaced(), "%s takes the addresses, although %s could go on", m, last.machine)
+		getsClients := s.is("exec") && s.provider[virtual[0]] == m
+		s.demand(goesOn, getsClients || last.mayBeReplaced(), "%s takes the addresses, although %s could go on", m, last.machine)
 	}
 	s.lastHolder = m.process
 }
