@@ -30,7 +30,7 @@ func (c *Conn) Receive(in []byte, now time.Time) {
 }
 
 // AwaitsMore reports whether the latest Receive has neither completed a message nor left output, so
-// that nothing may be sent before the peer sends more.
+// that this end might stay silent until the peer sends more.
 func (c *Conn) AwaitsMore() bool { return !c.gotEnd && len(c.Output()) == 0 }
 
 // frameSize returns the size of the frame at the start of b, as far as b shows it.
