@@ -138,6 +138,7 @@ bench: build ## beside haproxy, nginx, dnsdist and keepalived, in about 30 minut
 	.ci/peers bench
 	go build -trimpath -o bin/ ./bench ./bench/clients ./bench/failover ./bench/large
 	[ -z '$(PEERS)' ] || [ -x '$(PEERS)/haproxy' ] || bench/unpack-peers '$(PEERS)'
+	go test -vet=off -count=1 -timeout 0 ./test/parity/clusters -run Table -table 3 -pen '$(CURDIR)/bin'
 	bin/bench -peers '$(PEERS)' -baseline '$(BASELINE)' -page docs/benchmarks.md
 
 FAULTS ?= 1000

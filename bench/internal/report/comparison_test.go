@@ -28,7 +28,7 @@ func TestControlDecidesWhatIsPublished(t *testing.T) {
 	x := Round{Latency: []Latency{{1e5, 9e5, 1e6}, {1e5, 7.5e5, 2e6}, {2e5, 1e6, 9e6}, {3e5, 2e6, 9e6}}}
 	const want = `| a | median | 100 | 200 | 300 | - | 0.50 (0.50-0.50) ahead | 1.00 (1.00-1.00) |
 | a | 99th | 900 | 1000 | 2000 | - | 0.90 (0.90-0.90) undecided | 1.20 (1.20-1.20) |
-| a | 99.9th | - | - | - | - | not measurable | 0.50 (0.50-0.50) |`
+`
 	if got := pageOf(x, x).Latency("a", "case"); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}

@@ -35,20 +35,17 @@ func (r Result) latency(percentile int) comparison {
 // MaxSpread is for the page's text.
 func (page) MaxSpread() float64 { return maxSpread }
 
-// Latency returns a row for each percentile. One that is not measurable shows only the control.
+// Latency returns a line for each percentile that is measurable, so there may be none.
 func (p page) Latency(title, name string) string {
 	r := p.Case(name)
 	if r.Error != "" {
-		return row(title, "-", missing+noCells(5))
+		return row(title, "-", missing+noCells(5)) + "\n"
 	}
-	var rows []string
+	var rows strings.Builder
 	for i, percentile := range percentiles {
-		c := r.latency(i)
-		cells := c.cells("%.0f")
-		if c.spread() > maxSpread {
-			cells = fmt.Sprint("-", noCells(3), " | not measurable | ", c.control())
+		if c := r.latency(i); c.spread() <= maxSpread {
+			fmt.Fprintln(&rows, row(title, percentile.name, c.cells("%.0f")))
 		}
-		rows = append(rows, row(title, percentile.name, cells))
 	}
-	return strings.Join(rows, "\n")
+	return rows.String()
 }
