@@ -61,6 +61,9 @@ func (s *Snapshot) Release() {
 // Index returns the number of the last command in the snapshot.
 func (s *Snapshot) Index() uint64 { return s.view.Index }
 
+// Level returns the level of the state in the snapshot.
+func (s *Snapshot) Level() Level { return s.view.Level() }
+
 // WriteTo writes the snapshot in the form that Restore reads. It may run concurrently with any
 // method of the Machine, but not after Release.
 func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {

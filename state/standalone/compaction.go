@@ -5,14 +5,28 @@ import "pen/state"
 // maxLogSize is the size above which the log is compacted even if the snapshot is larger.
 const maxLogSize = 40 << 20
 
-// needsSnapshot reports whether it is time for a snapshot.
+// snapshotIfDue reports false, and logs why, if a snapshot was due and could not be written.
+func (s *Store) snapshotIfDue() bool {
+	if !s.needsSnapshot() {
+		return true
+	}
+	err := s.rotate()
+	if err != nil {
+		s.log.Error("no snapshot of the state", "err", err)
+	}
+	return err == nil
+}
+
+// needsSnapshot reports whether it is time for a snapshot. A higher state level needs one at once: an
+// older program refuses that snapshot, but in the log it would skip what it does not know.
 func (s *Store) needsSnapshot() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.files == nil || s.detached || s.closed || s.damaged != nil {
 		return false
 	}
-	return s.files.tail.end > max(s.minLogSize, min(s.files.snapshot.size, maxLogSize))
+	return s.View().Level() > max(s.files.snapshot.level, 1) ||
+		s.files.tail.end > max(s.minLogSize, min(s.files.snapshot.size, maxLogSize))
 }
 
 // rotate begins a new segment and writes the state before it as a snapshot. Only the first step

@@ -40,6 +40,7 @@ type files struct {
 
 type snapshotFile struct {
 	index uint64
+	level state.Level
 	size  int64
 	time  time.Time // zero: there is none
 }
@@ -183,7 +184,7 @@ func (s *files) restore(m *state.Machine, index uint64) error {
 	if err != nil {
 		return err
 	}
-	s.snapshot = snapshotFile{index, info.Size(), info.ModTime()}
+	s.snapshot = snapshotFile{index, m.View().Level(), info.Size(), info.ModTime()}
 	return nil
 }
 
@@ -322,7 +323,7 @@ func (s *files) writeSnapshot(snap *state.Snapshot) (snapshotFile, error) {
 	if err != nil {
 		return snapshotFile{}, err
 	}
-	return snapshotFile{snap.Index(), size, time.Now()}, nil
+	return snapshotFile{snap.Index(), snap.Level(), size, time.Now()}, nil
 }
 
 // removeOld removes what the newest snapshot has made superfluous.

@@ -110,6 +110,16 @@ func (s *Store) Fresh() bool { return s.fresh }
 // of Propose itself means that it has not been applied; after an error of the
 // disk it may yet turn out to have been kept when the process starts again.
 func (s *Store) Propose(ctx context.Context, c state.Command) (state.Result, error) {
+	before := s.View().Level()
+	res, err := s.commit(ctx, c)
+	if s.View().Level() > before {
+		s.snapshotIfDue() // see needsSnapshot; after a failure, Run tries again
+	}
+	return res, err
+}
+
+// commit writes the command and applies it.
+func (s *Store) commit(ctx context.Context, c state.Command) (state.Result, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := ctx.Err(); err != nil {
@@ -208,11 +218,7 @@ func (s *Store) Run(ctx context.Context) error {
 		if ticks%durableIndexEvery == 0 {
 			s.saveDurableIndex()
 		}
-		if pause--; pause > 0 || !s.needsSnapshot() {
-			continue
-		}
-		if err := s.rotate(); err != nil {
-			s.log.Error("no snapshot of the state", "err", err)
+		if pause--; pause <= 0 && !s.snapshotIfDue() {
 			pause = 10
 		}
 	}
