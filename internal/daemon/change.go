@@ -92,6 +92,7 @@ func (d *daemon) checkChange(ctx context.Context, c state.Command) (state.Comman
 // previewChange returns a command as it would be committed, and the validated settings after it.
 func (d *daemon) previewChange(ctx context.Context, before *state.View, c state.Command) (_ state.Command, after *state.View, err error) {
 	if c, err = d.committer.withLevel(c); err != nil {
+		tellOfNewSettings(ctx, c.Ops, d.committer.usableLevel())
 		return c, nil, err
 	}
 	if after, err = before.Preview(c); err != nil {

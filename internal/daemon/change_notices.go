@@ -16,13 +16,33 @@ import (
 
 // What the requester of a change is told beside the reply. A preview tells the same.
 
-// warnOfLosses names the services, certificates, chains and restrictions that a change takes away.
+// warnOfLosses names what a change takes away: services, certificates, chains, restrictions, and the
+// way back to an older version.
 func (d *daemon) warnOfLosses(ctx context.Context, before, after *state.View) {
 	losses := revision.Losses(d.revisions.WithFiles(before), d.revisions.WithFiles(after))
 	for _, text := range append(losses, reload.ListWarnings(before, after)...) {
 		notice.Warn(ctx, "%s", text)
 	}
 	warnOfBannedProxies(ctx, before, after)
+	if l := d.local.Load(); !l.Clustered() && l.DataDir != "" && after.Level() > before.Level() {
+		notice.Warn(ctx, "this raises the state level from %d to %d: versions that do not know that level can no longer open data_dir",
+			before.Level(), after.Level())
+	}
+}
+
+// tellOfNewSettings names the operations of a refused change that need a higher state level.
+func tellOfNewSettings(ctx context.Context, ops []state.Op, usable state.Level) {
+	for _, o := range ops {
+		need := state.RequiredLevel([]state.Op{o})
+		if need <= usable {
+			continue
+		}
+		remedy := ""
+		if set, ok := o.(state.Set); ok && set.Option == state.OptForwarded && set.Value == state.Int(int(state.ForwardedTrusted)) {
+			remedy = "; the edition implies it beside client_from, unless the service has its own http_forwarded"
+		}
+		notice.Hint(ctx, "%q needs state level %d%s", o, need, remedy)
+	}
 }
 
 // warnOfDifferences says where the settings after a merge still differ from the files.
@@ -71,7 +91,7 @@ const newFormsLevel = 8
 // warnOfOlderReaders is for a revision that an older node can serve, but not parse.
 func warnOfOlderReaders(ctx context.Context, statements []config.Statement, usable state.Level) {
 	if s := config.FirstNewForm(statements); s != nil && usable < newFormsLevel {
-		notice.Warn(ctx, "%v: a node before version 1.6.0 serves this revision, but cannot read %q: "+
+		notice.Warn(ctx, "%v: a node before version 1.6.0 cannot read %q, although it can serve its settings: "+
 			"replace, certbot's hook and edits that keep this line work only on upgraded nodes; see penctl cluster", s.Pos, s.Text)
 	}
 }
