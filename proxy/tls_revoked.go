@@ -88,5 +88,11 @@ type CRLVersion = certs.CRLVersion
 // VersionOfCRL returns the version of a result of CRLReader.
 func VersionOfCRL(crl state.CRL) CRLVersion { return certs.VersionOf(crl) }
 
+// OutdatesCRL reports whether newer can replace older, which is of the same series or zero.
+func OutdatesCRL(newer, older state.CRL) bool { return certs.Outdates(newer, older) }
+
+// MergeCRLs returns the lists of two versions of a series that must stay in force: as a rule, the newer.
+func MergeCRLs(a, b state.CRL) state.CRL { return certs.Merge(a, b) }
+
 // SwapCRL returns a file of lists in PEM and in a fixed order, with newer in place of old.
 func SwapCRL(file []byte, old, newer state.CRL) []byte { return certs.SwapCRL(file, old, newer) }

@@ -55,18 +55,11 @@ func (d *Draft) keepRevocations(named map[string][]byte) error {
 }
 
 // isOlder compares two lists of one series. The zero CRL is the oldest.
-func isOlder(a, b state.CRL) bool {
-	if a.Lists == nil || b.Lists == nil {
-		return b.Lists != nil
-	}
-	return !bytes.Equal(a.Lists, b.Lists) && proxy.VersionOfCRL(a).Before(proxy.VersionOfCRL(b))
-}
+func isOlder(a, b state.CRL) bool { return proxy.OutdatesCRL(b, a) }
 
 func addNewer(kept, from state.CRLs) {
 	for id, crl := range from {
-		if isOlder(kept[id], crl) {
-			kept[id] = crl
-		}
+		kept[id] = proxy.MergeCRLs(kept[id], crl)
 	}
 }
 

@@ -46,6 +46,11 @@ func (v CRLVersion) Before(w CRLVersion) bool {
 	return cmp.Or(byNumber, v.Issued.Compare(w.Issued), v.Entries-w.Entries) < 0
 }
 
+// versionOfList leaves the CA empty.
+func versionOfList(l *x509.RevocationList) CRLVersion {
+	return CRLVersion{Number: l.Number, Issued: l.ThisUpdate, Entries: len(l.RevokedCertificateEntries)}
+}
+
 // signedLists is what one file has of a series: as a rule, one list.
 type signedLists struct {
 	ca    *x509.Certificate
@@ -55,8 +60,8 @@ type signedLists struct {
 // version returns that of the newest list. Without any, it is before all others.
 func (s signedLists) version() (newest CRLVersion) {
 	for i, l := range s.lists {
-		if v := (CRLVersion{s.ca.Subject.String(), l.Number, l.ThisUpdate, len(l.RevokedCertificateEntries)}); i == 0 || newest.Before(v) {
-			newest = v
+		if v := versionOfList(l); i == 0 || newest.Before(v) {
+			newest, newest.CA = v, s.ca.Subject.String()
 		}
 	}
 	return newest

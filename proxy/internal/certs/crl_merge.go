@@ -1,0 +1,71 @@
+package certs
+
+import (
+	"bytes"
+	"crypto/x509"
+	"slices"
+	"time"
+
+	"pen/state"
+)
+
+// Numbers and dates can order two lists wrongly: a CA that was restored from a backup repeats its
+// numbers, and one with a wrong clock dates a list ahead. Where that would lose a revocation, both stay.
+
+// Outdates reports whether the lists of newer can replace all of older. Both are results of CRLReader
+// for one series. The zero CRL is the oldest.
+func Outdates(newer, older state.CRL) bool {
+	if older.Lists == nil || newer.Lists == nil {
+		return newer.Lists != nil
+	}
+	if bytes.Equal(older.Lists, newer.Lists) {
+		return false
+	}
+	a, b := parseKept(older), parseKept(newer)
+	return a.version().Before(b.version()) && len(notSuperseded(a.lists, b.lists)) == 0
+}
+
+// Merge returns the newer of two results of CRLReader for one series, together with the lists of the
+// other that it cannot replace. Either may be the zero CRL.
+func Merge(a, b state.CRL) state.CRL {
+	switch {
+	case b.Lists == nil || bytes.Equal(a.Lists, b.Lists):
+		return a
+	case a.Lists == nil:
+		return b
+	}
+	newer, older := parseKept(a), parseKept(b)
+	if newer.version().Before(older.version()) {
+		a, newer, older = b, older, newer
+	}
+	rest := notSuperseded(older.lists, newer.lists)
+	merged := state.CRL{Signer: a.Signer}
+	for _, list := range slices.Concat(notSuperseded(newer.lists, rest), rest) {
+		if !bytes.Contains(merged.Lists, list.Raw) {
+			merged.Lists = append(merged.Lists, list.Raw...)
+		}
+	}
+	return merged
+}
+
+// notSuperseded returns the lists that none of the others supersedes.
+func notSuperseded(lists, others []*x509.RevocationList) []*x509.RevocationList {
+	return slices.DeleteFunc(slices.Clone(lists), func(list *x509.RevocationList) bool {
+		return slices.ContainsFunc(others, func(other *x509.RevocationList) bool { return supersedes(other, list) })
+	})
+}
+
+// supersedes reports whether a comes after b, and either has a plausible date or all of b's entries.
+func supersedes(a, b *x509.RevocationList) bool {
+	if !versionOfList(b).Before(versionOfList(a)) {
+		return false
+	}
+	if !a.ThisUpdate.Before(b.ThisUpdate) && !a.ThisUpdate.After(time.Now()) {
+		return true
+	}
+	has := make(map[string]bool, len(a.RevokedCertificateEntries))
+	for _, e := range a.RevokedCertificateEntries {
+		has[e.SerialNumber.String()] = true
+	}
+	return !slices.ContainsFunc(b.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return !has[e.SerialNumber.String()] })
+}
