@@ -43,10 +43,7 @@ func (b *fileBudget) releaseAdmission(f *frontend) {
 
 // tryAcquire takes a connection slot of f, and reports whether one was free.
 func (f *frontend) tryAcquire() bool {
-	if f.conns.Add(1) <= int64(f.settings.Load().ConnMax) {
-		return true
-	}
-	if c := f.credit.Load(); c != nil && c.left() >= 0 {
+	if f.mayHave(f.conns.Add(1), 0) {
 		return true
 	}
 	f.releaseConnSlot()
@@ -56,8 +53,14 @@ func (f *frontend) tryAcquire() bool {
 // releaseConnSlot gives back what tryAcquire took.
 func (f *frontend) releaseConnSlot() { f.conns.Add(-1) }
 
-// atConnMax reports whether all connection slots of f are taken, and it can borrow none.
-func (f *frontend) atConnMax() bool {
-	c := f.credit.Load()
-	return f.conns.Load() >= int64(f.settings.Load().ConnMax) && (c == nil || c.left() <= 0)
+// atConnMax reports whether f can get no further connection slot.
+func (f *frontend) atConnMax() bool { return !f.mayHave(f.conns.Load(), 1) }
+
+// mayHave reports whether f may have the connections that it has counted, and that many more.
+func (f *frontend) mayHave(counted int64, more int) bool {
+	if int(counted)+more <= f.settings.Load().ConnMax {
+		return f.ceiling.Load().allows(more)
+	}
+	c := f.credit.Load() // it ends below the ceiling
+	return c != nil && c.left() >= more
 }

@@ -39,6 +39,7 @@ type builtService struct {
 	protocols  *[]string
 	terms      *terms
 	credit     *credit
+	ceiling    *ceiling
 	tls        *certs.Store
 	router     *router
 	rules      *httpRules
@@ -103,6 +104,7 @@ func (b *builtService) publish() {
 	b.servers.Publish()
 	f.settings.Store(&b.spec.Settings)
 	f.credit.Store(b.credit)
+	f.ceiling.Store(b.ceiling)
 	f.protocols.Store(b.protocols)
 	f.terms.Store(b.terms)
 	f.tls.Store(b.tls)

@@ -22,8 +22,8 @@ func (c *credit) left() int {
 	return left
 }
 
-// grantCredits gives the services of c their credits. stated is c's view before withConnLimits. The caller
-// holds mu.
+// grantCredits gives the services of c their credits and their ceiling. stated is c's view before
+// withConnLimits. The caller holds mu.
 func (p *Proxy) grantCredits(c *change, stated *state.View) {
 	var sharers []*frontend
 	for _, f := range p.sharers {
@@ -38,9 +38,13 @@ func (p *Proxy) grantCredits(c *change, stated *state.View) {
 	}
 	p.sharers = sharers
 	taken, _ := connClaims(stated)
+	common := newCeiling(&p.engine.fileBudget, taken, sharers)
 	for i, sv := range stated.Services {
-		below := (p.opts.maxConns(memoryPerConn(sv)) - taken) / 2
-		if b := c.services[i]; sv.ConnMax == 0 && sv.Protocol == state.TCP && below > b.spec.ConnMax {
+		if sv.ConnMax != 0 {
+			continue
+		}
+		b, below := c.services[i], (p.opts.maxConns(memoryPerConn(sv))-taken)/2
+		if b.ceiling = common; sv.Protocol == state.TCP && below > b.spec.ConnMax {
 			b.credit = &credit{below, sharers}
 		}
 	}

@@ -92,3 +92,24 @@ func TestAHangingServiceGivesBackWhatItsClosedClientsHaveBorrowed(t *testing.T) 
 		t.Errorf("connections within the share, slots for the other service = %s, want 2 3", got)
 	}
 }
+
+func TestAnExplicitLimitKeepsItsDescriptorsBesideABorrower(t *testing.T) {
+	s := newLender(t, echo)
+	admit := func(service string) (n int) {
+		for f := s.frontend(service); s.engine.admit(f) == shortOfNothing; n++ {
+			f.connNumbers.acquireAnyway()
+		}
+		return n
+	}
+	shared := 0
+	for _, service := range []string{"a", "b", "c", "d", "e", "f"} {
+		shared += admit(service)
+	}
+	c := s.dial()
+	eventually(t, "the client waits", func() bool { return s.Report().Stats("").Waiting == 1 && s.Stats("").Saturated > 0 })
+	if fixed := admit("fixed"); shared != 4000 || fixed != 2000 {
+		t.Errorf("got %d shared and %d fixed slots, want 4000 and 2000", shared, fixed)
+	}
+	s.engine.releaseAdmission(s.frontend("a"))
+	exchange(t, c, "my turn")
+}

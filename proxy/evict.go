@@ -32,7 +32,7 @@ func (p *Proxy) runEviction(ctx context.Context, f *frontend) {
 			n, unplaced := 0, int(f.unplaced.Swap(0))
 			if p.engine.isFull(f) {
 				n = p.engine.waitingClients(f) + unplaced
-			} else if f.credit.Load() != nil {
+			} else if f.credit.Load() != nil || f.ceiling.Load() != nil {
 				p.engine.connFreed(f) // perhaps by another service, which does not resume f's listeners
 			}
 			if idle++; n > 0 {

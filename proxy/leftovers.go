@@ -74,6 +74,7 @@ func (p *Proxy) shed(ctx context.Context, f *frontend) {
 	sv := f.backend.Shed()
 	f.settings.Store(&sv.Settings)
 	f.credit.Store(nil)
+	f.ceiling.Store(nil)
 	if f.enforced = nil; f.tls.Load() != nil {
 		f.tls.Store(certs.NewRejecting(p.log, sv, &p.ticketRing))
 	}

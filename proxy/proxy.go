@@ -221,16 +221,17 @@ type frontend struct {
 	openListeners  atomic.Pointer[listenerList] // notified when a slot becomes free; nil: none
 	lastAccepted   atomic.Pointer[listener]     // the listener that accepted last, if there are several
 	credit         atomic.Pointer[credit]       // nil: it cannot borrow connection slots
-	conns          atomic.Int64                 // connections, and accepts under way
-	foreign        atomic.Int64                 // of those, the ones on draining nodes
-	flowCounts     flowCounts                   // of those, the UDP flows
-	draining       atomic.Int32                 // retired listeners at which clients still wait
-	accepted       atomic.Uint64                // clients
-	noResources    atomic.Uint64                // clients sent away for lack of descriptors or memory
-	notTransparent atomic.Uint64                // connects that left from another address than the client's
-	resetByStandby atomic.Uint64                // clients reset because this node stands by
-	lostServer     atomic.Uint64                // connections that on_down has ended
-	acceptPauses   atomic.Uint64                // times that accepting paused for lack of descriptors or memory
+	ceiling        atomic.Pointer[ceiling]
+	conns          atomic.Int64  // connections, and accepts under way
+	foreign        atomic.Int64  // of those, the ones on draining nodes
+	flowCounts     flowCounts    // of those, the UDP flows
+	draining       atomic.Int32  // retired listeners at which clients still wait
+	accepted       atomic.Uint64 // clients
+	noResources    atomic.Uint64 // clients sent away for lack of descriptors or memory
+	notTransparent atomic.Uint64 // connects that left from another address than the client's
+	resetByStandby atomic.Uint64 // clients reset because this node stands by
+	lostServer     atomic.Uint64 // connections that on_down has ended
+	acceptPauses   atomic.Uint64 // times that accepting paused for lack of descriptors or memory
 
 	clientCounts atomic.Pointer[clientCounts] // nil: clients have no limits
 	limited      [2]atomic.Uint64             // clients refused for a per-client limit, by cause

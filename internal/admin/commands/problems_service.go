@@ -78,6 +78,9 @@ func serviceProblems(s *facts.Service) (all []facts.Problem) {
 			Kind: facts.ServiceFull, Severe: true, Service: s.Name, Text: serversText(s),
 			Why: "new clients have to wait", Fix: fmt.Sprintf("penctl service %s connections shows who has the slots; conn_max sets their number", s.Name),
 		}
+		if s.Connections < s.Limit {
+			p.Fix = "the node is short of descriptors, and penctl services shows which service has them; raise ulimit -n or LimitNOFILE="
+		}
 		if s.Listen == "" {
 			p.Why = "clients that a route sends to it are refused"
 		}
