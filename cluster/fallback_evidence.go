@@ -29,6 +29,7 @@ type Fallback struct {
 	store      *storage.Store
 	replica    *replica
 	propose    func(context.Context, state.Command) (state.Result, error)
+	salvage    func(*state.View, state.Command) ([]state.Op, error)
 	startedAt  time.Time      // of this process
 	statusSet  wait.Broadcast // see SetStatus
 	log        *slog.Logger

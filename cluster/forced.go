@@ -331,6 +331,9 @@ func (f *Fallback) proposeForced(ctx context.Context) {
 func (f *Fallback) proposeFirstForced(ctx context.Context) bool {
 	c := f.replica.forced.commands()[0]
 	res, err := f.commitForced(ctx, c)
+	if err == nil && res.Err != nil {
+		err = f.commitSalvage(ctx, c)
+	}
 	if err != nil {
 		return false // a retry is safe: the state recognises the request id
 	}
@@ -342,6 +345,26 @@ func (f *Fallback) proposeFirstForced(ctx context.Context) bool {
 	}
 	f.viewChanged()
 	return true
+}
+
+// commitSalvage proposes what must not be lost with a rejected change. Only an error that a retry can
+// mend is returned.
+func (f *Fallback) commitSalvage(ctx context.Context, rejected state.Command) error {
+	if f.salvage == nil {
+		return nil
+	}
+	ops, lost := f.salvage(f.replica.fsm.machine.View(), rejected)
+	if lost == nil && len(ops) > 0 {
+		res, err := f.propose(ctx, state.Command{Time: rejected.Time, By: rejected.By, Ops: ops})
+		if err != nil {
+			return err
+		}
+		lost = res.Err
+	}
+	if lost != nil {
+		f.log.Warn("nothing of a dropped change could be kept", "by", rejected.By, "err", lost)
+	}
+	return nil
 }
 
 // maxRefreshes is how often an observation is proposed again. Each attempt fails only if another node's

@@ -104,6 +104,9 @@ func TestForcedChangesHappenOnce(t *testing.T) {
 		c := newTestCluster(t, 2)
 		var log lockedBuffer
 		c.log = slog.New(slog.NewTextHandler(&log, nil))
+		c.salvage = func(*state.View, state.Command) ([]state.Op, error) {
+			return []state.Op{state.AddService{Service: "salvaged"}}, nil
+		}
 		c.start(0)
 		c.start(1)
 		c.holder()
@@ -155,6 +158,7 @@ func TestForcedChangesHappenOnce(t *testing.T) {
 		if !strings.Contains(log.String(), "a forced change is dropped: it does not apply any more") {
 			t.Error("the log does not tell what was dropped")
 		}
+		await(t, "the rest of it is kept", 10*time.Second, func() bool { return c.nodes[1].View().Service("salvaged") != nil })
 		// Asked for again, as after a stop between the agreement and the disk: nothing.
 		again := forcedCommand(3)
 		if r, err := n.Propose(t.Context(), again); err != nil || r.Err != nil {

@@ -61,7 +61,10 @@ type Config struct {
 	// to be committed. They are sent with the release message, see ConsumeUnreplicated. It may be
 	// nil.
 	Unreplicated func() state.Command
-	Log          *slog.Logger
+	// Salvage returns the operations that keep what must not be lost with a forced change which the state
+	// v has rejected. It may be called again for the same change, and may be nil.
+	Salvage func(v *state.View, rejected state.Command) ([]state.Op, error)
+	Log     *slog.Logger
 	// Network carries the traffic between the nodes; nil: the kernel's.
 	Network Network
 	// Device is the disk under Dir; nil: the real one.

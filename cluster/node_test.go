@@ -41,6 +41,7 @@ type testCluster struct {
 	preempt        time.Duration
 	log            *slog.Logger // of all nodes, if set
 	answer         func(context.Context, string) ([]byte, error)
+	salvage        func(*state.View, state.Command) ([]state.Op, error)
 	beforeTransfer func(context.Context, *Node) error                 // what a node does before it transfers the address, if set
 	opened         func(i int, n *Node)                               // sees each node before it runs, if set
 	between        func(i int, s transport.Streams) transport.Streams // what goes between the nodes and the network, if set
@@ -120,6 +121,7 @@ func (c *testCluster) start(i int) *testNode {
 	cfg := Config{
 		Name: "shop", Key: c.key, Peers: c.peers, Self: c.peers[i].Addr, Node: fmt.Sprint("lb", i),
 		Dir: c.path(i), HeartbeatTimeout: c.hb, Preempt: c.preempt, Log: log, AnswerQuery: c.answer, Network: c.lan,
+		Salvage: c.salvage,
 	}
 	var n *Node
 	if c.beforeTransfer != nil {

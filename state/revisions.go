@@ -163,6 +163,9 @@ type CRLs map[string]CRL
 type CRL struct {
 	Signer []byte `json:"signer"` // a certificate
 	Lists  []byte `json:"lists"`  // more than one if a file had several for the same key of CRLs
+
+	// Covered says that the lists of the CA's other keys apply to this key too, although it has a list.
+	Covered bool `json:"covered,omitempty"`
 }
 
 // An Edit is a change of one file of a revision.

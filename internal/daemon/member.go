@@ -160,6 +160,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 			return m.beforeTransfer(ctx, successor, d.commands)
 		},
 		AfterTransfer: m.afterTransfer,
+		Salvage:       d.revisions.Salvage,
 		Network:       d.host.Cluster,
 		Device:        d.host.Disk,
 		Unreplicated:  func() state.Command { return d.proxy.UnreplicatedAffinity() },

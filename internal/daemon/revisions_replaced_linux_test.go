@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"pen/internal/node/revision"
 	"pen/state"
 	"pen/state/standalone"
 	"pen/test/rig"
@@ -77,6 +78,62 @@ func TestARevocationByANewKeyOutlastsThatKey(t *testing.T) {
 		w.revises("rollback", noUpload, "revision 3\n")
 		w.wantAdmitted(ann, false)
 		w.wantAdmitted(ca.Client(), true)
+	})
+}
+
+func TestAReturningListDoesNotOverruleThatOfANewKey(t *testing.T) {
+	withStaff(t, func(w *world, ca *rig.Authority, _ *tls.Config) {
+		ca.Next = 1000
+		ann, bob, next := ca.Client(), ca.Client(), rig.NewAuthority(w.t, "a")
+		w.put("clients.pem", ca.PEM()+next.PEM())
+		w.revises("apply -", w.site(baseSite, staffSite), "revision 2\n")
+		w.works("cluster backup $DIR/older")
+		for _, back := range []string{"rollback 2", "cluster restore $DIR/older", "rollback 1"} {
+			w.revises("rollback 2", noUpload)
+			w.revises("replace -", oneFile(0, "revoked.pem", next.CRL("", 2, ann)), "~ revoked.pem")
+			w.revises(back, noUpload)
+			w.wantAdmitted(ann, false)
+			w.wantAdmitted(bob, true)
+		}
+	})
+}
+
+func TestTheFirstRevisionKeepsTheRevocationsInForce(t *testing.T) {
+	inWorld(t, single, true, func(w *world) {
+		ca := rig.NewAuthority(w.t, "a")
+		ann, older := ca.Client(), ca.CRL("", 1)
+		w.put("clients.pem", ca.PEM())
+		w.put("revoked.pem", older)
+		checkout := w.site(baseSite, staffSite)
+		w.put("revoked.pem", ca.CRL("", 2, ann))
+		w.writeFile(baseSite, staffSite)
+		w.works("reload")
+		w.changeOver(baseSite, staffSite)
+		w.revises("apply -", checkout, "revision 1\n", "keeps the newer")
+		w.wantAdmitted(ann, false)
+	})
+}
+
+func TestTheRevocationsOfADroppedRevisionAreSalvaged(t *testing.T) {
+	withStaff(t, func(w *world, ca *rig.Authority, ann *tls.Config) {
+		n := w.nodes[0]
+		draft, err := n.revisions.Draft(n.state.View(), revision.Request{Upload: oneFile(0, "revoked.pem", ca.CRL("", 2, ann))}, "replace")
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		lost, _ := n.revisions.Seal(n.state.View(), draft.Files, "replace")
+		w.revises("apply -", w.site(baseSite, staffSite, "idle_timeout 99"), "revision 2\n")
+		for _, want := range []int{2, 0} { // a retry finds nothing to do
+			ops, err := n.revisions.Salvage(n.state.View(), state.Command{Ops: []state.Op{lost}})
+			if len(ops) != want || err != nil {
+				w.t.Fatalf("got %v, %v; want %d operations", ops, err, want)
+			}
+			for _, o := range ops {
+				w.commit(o, nil)
+			}
+			w.wantAdmitted(ann, false)
+		}
+		w.replies("service staff idle_timeout", "99")
 	})
 }
 

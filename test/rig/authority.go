@@ -16,6 +16,8 @@ import (
 
 // Authority is a CA for client certificates, with random serial numbers.
 type Authority struct {
+	Next int64 // the next serial number; 0: they are random
+
 	t    testing.TB
 	cert *x509.Certificate
 	key  ed25519.PrivateKey
@@ -35,6 +37,10 @@ func (a *Authority) sign(c *x509.Certificate) tls.Certificate {
 	public, private, _ := ed25519.GenerateKey(nil)
 	if a.key == nil {
 		a.key = private
+	}
+	if a.Next > 0 {
+		c.SerialNumber = big.NewInt(a.Next)
+		a.Next++
 	}
 	c.NotBefore, c.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
 	der, err := x509.CreateCertificate(rand.Reader, c, cmp.Or(a.cert, c), public, a.key)

@@ -47,6 +47,8 @@ type Draft struct {
 	source  overlay
 	setBack string       // a file that takes a kept revocation list back, even if its contents stay
 	current *state.Files // empty if there is none, or it cannot be read
+
+	ownCRLFiles [][]byte // in force before the first revision
 }
 
 // Draft returns the revision that a request of that author asks for, given the revisions of v.
@@ -70,6 +72,7 @@ func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
 	}
 	switch {
 	case r.Rollback:
+		coverReturningLists(d.current.CRLs, d.Files.CRLs)
 		inheritSuperseded(d.Files, d.current, d.source.base)
 		d.Files.Edits = d.source.base.Edits
 	case r.Applies():
@@ -95,6 +98,7 @@ func Restored(current, backup *state.Files) (*state.Files, []notice.Notice, erro
 	d := &Draft{Files: new(*backup), current: cmp.Or(current, &state.Files{})}
 	d.Files.Data = maps.Clone(backup.Data)
 	err := d.keepRevocations(nil)
+	coverReturningLists(d.current.CRLs, d.Files.CRLs)
 	return d.Files, d.Notices, err
 }
 
@@ -116,7 +120,9 @@ func (k *Keeper) chooseFiles(v *state.View, r Request) (*Draft, error) {
 		err = fmt.Errorf("you have edited revision %d, but the current one is %d: edit that", r.Base, now)
 	case r.Applies():
 		d.source.base = &state.Files{Texts: map[string][]byte{}, Data: map[string][]byte{}, Superseded: map[string][]uint64{}}
-		if unreadable != nil && now > 0 {
+		if now == 0 {
+			d.ownCRLFiles = ownCRLFiles(v)
+		} else if unreadable != nil {
 			d.tell(notice.KindWarning, "revision %d cannot be read, so only your files count: "+
 				"if replace has installed newer certificates or revocation lists, install them again", now)
 		}

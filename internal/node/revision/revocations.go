@@ -2,6 +2,7 @@ package revision
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,6 +24,9 @@ func (d *Draft) keepRevocations(named map[string][]byte) error {
 	read, kept := proxy.CRLReader(d.Files), state.CRLs{}
 	addNewer(kept, d.current.CRLs)
 	addNewer(kept, d.Files.CRLs) // of a backup
+	for _, file := range d.ownCRLFiles {
+		addNewer(kept, read(file))
+	}
 	inFiles := map[string]state.CRLs{}
 	for name, file := range d.Files.Data {
 		if lists := read(file); len(lists) > 0 {
@@ -52,6 +56,60 @@ func (d *Draft) keepRevocations(named map[string][]byte) error {
 			"the largest is of %q, and penctl help ssl_crl_file says how to drop one", size, maxCRLBytes, proxy.VersionOfCRL(largest).CA)
 	}
 	return nil
+}
+
+// coverReturningLists is for a change that goes back. A key's own list takes precedence over those of its
+// CA's other keys, so one that returns would admit the clients whom only those revoke.
+func coverReturningLists(current, next state.CRLs) {
+	inForce := map[string]bool{}
+	for _, crl := range current {
+		inForce[proxy.VersionOfCRL(crl).CA] = true
+	}
+	for id, crl := range next {
+		if current[id].Lists == nil && inForce[proxy.VersionOfCRL(crl).CA] {
+			crl.Covered = true
+			next[id] = crl
+		}
+	}
+}
+
+// ownCRLFiles returns the contents of the files on this machine that v's services enforce.
+func ownCRLFiles(v *state.View) (all [][]byte) {
+	for _, s := range v.Services {
+		if s.TLS.CRLFile != "" {
+			file, _ := proxy.ReadFile(nil, s.TLS.CRLFile, maxOwnCRLFile) // an unreadable one has no lists
+			all = append(all, file)
+		}
+	}
+	return all
+}
+
+// Salvage returns the operations that give the settings of v the newer revocation lists of a command
+// that has lost to another revision; none if it has no such list.
+func (k *Keeper) Salvage(v *state.View, lost state.Command) ([]state.Op, error) {
+	for _, o := range lost.Ops {
+		add, ok := o.(state.AddRevision)
+		if !ok || len(v.Revisions()) == 0 {
+			continue
+		}
+		var files *state.Files
+		current, err := k.Open(v)
+		if err := errors.Join(err, k.decrypt(add.Revision, &files)); err != nil {
+			return nil, err
+		}
+		next := *current
+		next.CRLs = state.CRLs{}
+		addNewer(next.CRLs, current.CRLs)
+		addNewer(next.CRLs, files.CRLs)
+		if maps.EqualFunc(current.CRLs, next.CRLs, func(a, b state.CRL) bool { return bytes.Equal(a.Lists, b.Lists) }) {
+			break
+		}
+		coverReturningLists(current.CRLs, next.CRLs)
+		add, err = k.Seal(v, &next, add.Revision.By)
+		add.Renewal = v.Level() >= state.RenewalLevel
+		return []state.Op{state.IfSeed{Sum: v.SeedSum()}, add}, err
+	}
+	return nil, nil
 }
 
 // isOlder compares two lists of one series. The zero CRL is the oldest.

@@ -192,7 +192,8 @@ func (d *Draft) tellOfKept(name string, local []byte) {
 	switch {
 	case isOnlyKey(local): // its certificate has the hint
 	case proxy.HasCRLs(local):
-		d.tell(notice.KindHint, "%s keeps the newer revocation list that replace has installed; to go back on purpose, run penctl replace %[1]s=FILE", name)
+		d.tell(notice.KindHint, "%s keeps the newer revocation list that replace has installed, and your copy is ignored; "+
+			"to install that on purpose, run penctl replace %[1]s=FILE", name)
 	default:
 		d.tell(notice.KindHint, "%s has been renewed in the cluster, and that version stays; penctl replace would install your copy", name)
 	}

@@ -33,6 +33,8 @@ type revokedByCA struct {
 	serials    map[string]struct{}
 	nextUpdate time.Time // the latest; zero: none is promised
 	inFile     bool      // of ssl_crl_file; otherwise the revision keeps it
+	covered    bool      // see state.CRL
+	decides    bool      // alone, about the short serial numbers of its key
 }
 
 func (s signedLists) revoked(series string) *revokedByCA {
@@ -62,6 +64,7 @@ func newRevocations(name string, data []byte, authorities []caCert, kept ...*rev
 	r := &Revocations{}
 	for _, id := range slices.Sorted(maps.Keys(signed)) {
 		sum := signed[id].revoked(id)
+		sum.decides = !slices.ContainsFunc(kept, func(k *revokedByCA) bool { return k.series == id && k.covered })
 		sum.inFile, r.lists = true, append(r.lists, sum)
 	}
 	for _, ca := range authorities {
@@ -96,7 +99,7 @@ func (r *Revocations) has(c *x509.Certificate) bool {
 	issuedBy := func(ca *x509.Certificate) bool {
 		return bytes.Equal(c.RawIssuer, ca.RawSubject) && ca.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
 	}
-	isOwn := func(l *revokedByCA) bool { return l.inFile && issuedBy(l.ca) }
+	isOwn := func(l *revokedByCA) bool { return l.decides && issuedBy(l.ca) }
 	serial := c.SerialNumber.Text(16)
 	for _, list := range r.lists {
 		if _, listed := list.serials[serial]; !listed || !sameName(&c.Issuer, &list.ca.Subject) {

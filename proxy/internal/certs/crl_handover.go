@@ -10,7 +10,7 @@ import (
 type RevokedSerials struct {
 	CA      []byte   `json:"ca"` // DER
 	Serials []string `json:"serials"`
-	InFile  bool     `json:"in_file"`
+	Decides bool     `json:"decides"`
 	All     bool     `json:"all"` // the CA itself is revoked
 }
 
@@ -20,11 +20,11 @@ func ExportRevocations(services []*Revocations) (all []RevokedSerials) {
 	for _, r := range services {
 		for _, l := range r.lists {
 			same := func(o *revokedByCA) bool {
-				return o == l || o.series == l.series && o.inFile == l.inFile && maps.Equal(o.serials, l.serials)
+				return o == l || o.series == l.series && o.decides == l.decides && maps.Equal(o.serials, l.serials)
 			}
 			if !slices.ContainsFunc(seen, same) {
 				seen = append(seen, l)
-				all = append(all, RevokedSerials{CA: l.ca.Raw, Serials: slices.Collect(maps.Keys(l.serials)), InFile: l.inFile})
+				all = append(all, RevokedSerials{CA: l.ca.Raw, Serials: slices.Collect(maps.Keys(l.serials)), Decides: l.decides})
 			}
 		}
 		for _, ca := range r.revokedCAs {
@@ -42,7 +42,7 @@ func ImportRevocations(all []RevokedSerials) (*Revocations, error) {
 		if err != nil {
 			return nil, err
 		}
-		list := &revokedByCA{ca: ca, serials: make(map[string]struct{}, len(one.Serials)), inFile: one.InFile}
+		list := &revokedByCA{ca: ca, serials: make(map[string]struct{}, len(one.Serials)), decides: one.Decides}
 		for _, serial := range one.Serials {
 			list.serials[serial] = struct{}{}
 		}

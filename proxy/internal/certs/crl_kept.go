@@ -99,7 +99,8 @@ func keptLists(revision *state.Files) []*revokedByCA {
 	}
 	for id, crl := range revision.CRLs {
 		if s := parseKept(crl); s.ca != nil {
-			kept.lists = append(kept.lists, s.revoked(id))
+			list := s.revoked(id)
+			list.covered, kept.lists = crl.Covered, append(kept.lists, list)
 		}
 	}
 	lastKept.Store(kept)
