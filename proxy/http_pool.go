@@ -118,6 +118,9 @@ func (p *serverPool) take(key poolKey, x *httpExchange, now state.Time) (idleCon
 			p.drop(key, c)
 			continue
 		}
+		if key.owner != nil {
+			key.service.backend.NoteRequest(key.owner.from.addr, now)
+		}
 		p.uncount(key, c)
 		key.service.reusedServerConns.Add(1)
 		return c, true

@@ -34,6 +34,16 @@ var httpScenarios = []httpScenario{
 			s.wantServer(own)
 		}
 	}},
+	{name: "with tracking, each request counts as a visit", run: func(s *httpRig) {
+		s.set(state.OptTracking, state.Int(3600))
+		own := s.own()
+		lastVisit := func() state.Time { return slices.Collect(s.Clients(""))[0].Used }
+		first := lastVisit()
+		eventually(s.t, "a later visit", func() bool {
+			s.wantServer(own)
+			return lastVisit() > first+1000
+		})
+	}},
 	{name: "the server gets the target and the client's address", run: func(s *httpRig) {
 		s.want(s.do("GET", "/head/a%2fb?x;y", nil, "X-Forwarded-For", "10.6.6.6"), "200 /head/a%2fb?x;y [127.0.0.1]")
 	}},

@@ -217,6 +217,7 @@ func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 		if !h.stays(c.frontend, c.server, l.stateTime) {
 			return false
 		}
+		c.frontend.backend.NoteRequest(c.client, l.stateTime)
 		if h.headDone(c.frontend); l.onRequest != nil {
 			l.reportRequest(c, head)
 		}

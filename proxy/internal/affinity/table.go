@@ -129,7 +129,18 @@ func recent(used, now state.Time) bool { return used-useResolution < now && now 
 // Record notes a visit of the client and counts the connection. It returns the client's remembered
 // server, or state.None, and its slot in the table, or -1.
 func (at *Table) Record(client netip.Addr, now state.Time) (server, slot int) {
-	one, owner := clientCounters{connects: 1}, fingerprint(client)
+	return at.visit(client, now, clientCounters{connects: 1})
+}
+
+// Renew notes a visit of a client that has a server, and counts nothing.
+func (at *Table) Renew(client netip.Addr, now state.Time) {
+	if at.ServerOf(client, now) != state.None {
+		at.visit(client, now, clientCounters{})
+	}
+}
+
+func (at *Table) visit(client netip.Addr, now state.Time, one clientCounters) (server, slot int) {
+	owner := fingerprint(client)
 	s := at.overlay.lock(owner)
 	if n := s.find(client); n != nil {
 		defer s.mu.Unlock()

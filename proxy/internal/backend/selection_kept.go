@@ -62,6 +62,14 @@ func (s *Service) MustLeave(v *Server, client netip.Addr, now state.Time) bool {
 	return cfg.isForbidden(v) || cfg.Queue.Places > 0 && !cfg.Stubborn && s.AllFull(v, client, now)
 }
 
+// NoteRequest is for a request that needs no selection, since its client has kept a connection. Otherwise
+// `tracking` would forget a busy client.
+func (s *Service) NoteRequest(client netip.Addr, now state.Time) {
+	if cfg := s.config.Load(); cfg.Tracking > 0 && cfg.RemembersClients() {
+		s.affinity.Renew(inet.Canonical(client), now)
+	}
+}
+
 // HasWaiting reports whether clients wait in the queue. Kept connections then make room for them.
 func (s *Service) HasWaiting() bool { return s.queue.length.Load() > 0 }
 
