@@ -9,6 +9,18 @@ func overridesCacheControl(name []byte) bool {
 		equalFold(name, "Surrogate-Control") || equalFold(name, "Edge-Control") || equalFold(name, "X-Accel-Expires")
 }
 
+// makePrivate appends "Cache-Control: private" to a head's fields, and removes those from start on that
+// would override it.
+func makePrivate(head []byte, start int) []byte {
+	kept := head[:start]
+	for line := range bytes.Lines(head[start:]) {
+		if name, _, _ := bytes.Cut(line, []byte(":")); !overridesCacheControl(name) {
+			kept = append(kept, line...)
+		}
+	}
+	return append(kept, "Cache-Control: private\r\n"...)
+}
+
 // ForbidStoring returns the head of one of pen's own responses with "Cache-Control: no-store" in place
 // of all that it says about caching.
 func ForbidStoring(head string) string {

@@ -260,12 +260,12 @@ func (x *Exchange) editResponse(out, head []byte, e *Edits, cookie string, last 
 			out = append(out, line...)
 		}
 	}
-	v := x.requests.variables(e)
+	v, ofRules := x.requests.variables(e), len(out)
 	if out = rules.appendFields(out, &v); cookie != "" {
 		out = append(append(append(out, "Set-Cookie: "...), cookie...), crlf...)
 	}
 	if private {
-		out = append(out, "Cache-Control: private\r\n"...)
+		out = makePrivate(out, ofRules)
 	}
 	return append(out, line...)
 }

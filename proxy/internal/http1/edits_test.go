@@ -95,6 +95,14 @@ func TestRequestsAreEdited(t *testing.T) {
 
 var responseEdits = Edits{Entry: rulesOf("response remove Server", "response set Site $host"), SetsCookie: true}
 
+func TestARuleCannotMakeAPrivateResponseCacheable(t *testing.T) {
+	d := editing(Edits{Entry: rulesOf("response set CDN-Cache-Control max-age=9", "response set Site $host"), SetsCookie: true}, 100)
+	d.client(upgradeAtA)
+	if got, want := d.edited(crlfs("HTTP/1.1 204 ||"), "c=1"), crlfs("HTTP/1.1 204 |Site: a|Set-Cookie: c=1|Cache-Control: private||"); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 var editedResponses = map[string]struct{ cookie, sent, want string }{
 	"length":      {"", "HTTP/1.1 200 OK|server: x|Content-Length: 11||Server: x|", "HTTP/1.1 200 OK|Content-Length: 11|Site: a||Server: x|"},
 	"chunks":      {"", "HTTP/1.1 200 |Transfer-Encoding: chunked||9|Server: x|0||", "HTTP/1.1 200 |Transfer-Encoding: chunked|Site: a||9|Server: x|0||"},
