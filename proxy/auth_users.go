@@ -3,10 +3,12 @@ package proxy
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -135,6 +137,21 @@ func (p *Proxy) UserFileFaults(service string) (all []error) {
 		for _, u := range f.localUserFiles() {
 			if err := *u.fault.Load(); err != nil {
 				all = append(all, err)
+			}
+		}
+	}
+	return all
+}
+
+// UserNames returns a digest of the names in each local file of `auth basic` that is in force. Hashes are
+// left out, since each run of htpasswd gives another.
+func (p *Proxy) UserNames() map[string]string {
+	all := map[string]string{}
+	for _, f := range *p.frontends.Load() {
+		for _, u := range f.localUserFiles() {
+			if users := u.current.Load(); users != nil {
+				names, _ := users.Since(&htpasswd.File{})
+				all[u.key.name] = fmt.Sprintf("%.8x", sha256.Sum256([]byte(strings.Join(names, ":"))))
 			}
 		}
 	}

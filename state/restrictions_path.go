@@ -43,6 +43,9 @@ func unescapeRestrictedPath(text string) (string, error) {
 	switch {
 	case strings.Contains(shape, ";"):
 		return "", errors.New("a path has no ;parameters")
+	case looksLikeAnExpression(shape):
+		return "", errors.New("a path is no list or regular expression, and covers all below it and any extension: " +
+			"name each path by itself, and write * for a character such as | that is part of a name")
 	case strings.ContainsAny(shape, `?#%\"`), strings.ContainsFunc(plain, unicode.IsControl):
 		return "", errors.New(`a path has no query, and no #, %, \, " or control character in a name: write * for that`)
 	case strings.Count(shape, "/") != strings.Count(text, "/"), strings.Count(shape, "*") != strings.Count(text, "*"):
@@ -51,6 +54,14 @@ func unescapeRestrictedPath(text string) (string, error) {
 		return "", errors.New("a path has no blank after * or at either end of a name, where servers drop it: leave it out")
 	}
 	return plain, checkPatternPath(strings.ReplaceAll(shape, " ", "x"))
+}
+
+// looksLikeAnExpression reports whether a path has the syntax of other programs. Taken literally, it would
+// protect nothing.
+func looksLikeAnExpression(path string) bool {
+	name, anyExtension := strings.CutSuffix(path, ".*")
+	return anyExtension && !strings.HasSuffix(name, "/") || strings.ContainsAny(path, "|{") ||
+		strings.Contains(path+"/", ",/") || strings.HasSuffix(path, "$")
 }
 
 // asciiShape returns a character of ASCII that plays the same part in a path as r.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -97,7 +98,9 @@ func (s *Statement) restriction() (r state.Restriction, err error) {
 	case r.Kind == state.RestrictDeny && n == 0, r.Kind == state.RestrictACL && n == 1, r.Kind == state.RestrictRate && n > 0:
 		r.Value = strings.Join(words, " ")
 	case r.IsAuth() && n == 2 && words[0] == "basic":
-		r.Value = s.fileName(words[1])
+		if r.Value = words[1]; s.context != InControl || !state.IsStored(r.Value) { // as `auth` prints it
+			r.Value = s.fileName(r.Value)
+		}
 	case r.IsAuth() && n > 2 && words[0] == "forward":
 		r.Kind, r.Value, r.URI, r.Headers = state.RestrictForward, words[1], words[2], strings.Join(words[3:], " ")
 	default:
@@ -126,6 +129,8 @@ func (c *checks) restrictions(service *state.Service) {
 		at := position{service.Name, r.Subject(), 0}
 		if why := c.whyPowerless(&setting{service, r.Subject(), c}, r); why != "" && !c.broken {
 			c.errorf(at, "%s %s", at.word, why)
+		} else if dir, ok := strings.CutSuffix(r.Path, "/.*"); ok && (dir != "" || r.Kind != state.RestrictDeny) {
+			c.warnf(at, "%s covers only names that begin with a dot: for all of them, write %s", at.word, cmp.Or(dir, "/"))
 		}
 	}
 }

@@ -55,6 +55,12 @@ func TestMistakesInRestrictions(t *testing.T) {
 	for line, want := range map[string]string{
 		"path admin deny":                   "does not begin with /",
 		"path =/a deny":                     "leave out the =",
+		"path /admin.* deny":                "no list or regular expression",
+		"path /admin$ deny":                 "no list or regular expression",
+		"path /(a|b) deny":                  "no list or regular expression",
+		"path /{a,b} deny":                  "no list or regular expression",
+		"path /a,/b deny":                   "no list or regular expression",
+		"auth basic a except /a, /b":        "no list or regular expression",
 		"path /a?b deny":                    "has no query",
 		"path /caf%e9 deny":                 "is in UTF-8",
 		"path /a%2520 deny":                 "write * for that",
@@ -79,6 +85,22 @@ func TestMistakesInRestrictions(t *testing.T) {
 		if _, reply := ParseControl(line); reply == nil || !strings.Contains(reply.Text, want) {
 			t.Errorf("%s: got %v, want %q", line, reply, want)
 		}
+	}
+}
+
+func TestAPathForHiddenFilesMayBeMeantAsAnExpression(t *testing.T) {
+	for line, want := range map[string]int{"path /.* deny": 0, "path /.* client_acl office": 1, "path /admin/.* deny": 1} {
+		statements := read(t, restricted+"service a "+line+"\n")
+		if report := (Checker{}).Examine(plan(t, statements), statements); len(report) != want || !report.OK() {
+			t.Errorf("%s: got %v, want %d warnings", line, report, want)
+		}
+	}
+}
+
+func TestACommandCanNameAStoredFileOfUsers(t *testing.T) {
+	s, _ := ParseControl("auth basic stored:users except /hook")
+	if r, err := s.restriction(); r.Value != "stored:users" || err != nil {
+		t.Errorf("got %v, %v", r, err)
 	}
 }
 

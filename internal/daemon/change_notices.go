@@ -111,9 +111,6 @@ func (d *daemon) tellOfRevision(ctx context.Context, r revision.Request, draft *
 			commands.RevisionText(revision.Summary{Revision: state.Revision{Number: e.Revision, By: e.By}}))
 	}
 	if r.Rollback {
-		for _, text := range draft.ReturningUsers(after) {
-			notice.Warn(ctx, "%s", text)
-		}
 		tellOfRollback(ctx, r, draft, d.revisions.History(before))
 	}
 	if tellOfAddresses(ctx, before, after); !r.Replaces() || draft.NewText { // nobody watches a renewal

@@ -133,6 +133,7 @@ func New(c Config) *Handler {
 	h.doctor = doctor.New(doctor.Config{Local: h.Local, View: withFiles, Name: self.Name(), Routing: c.Routing, ExamineFiles: c.ExamineFiles})
 	if c.Proxy != nil {
 		h.doctor.PasswordErrors, h.doctor.CRLs = c.Proxy.PasswordErrors, c.Proxy.CRLSummaries
+		h.doctor.UserNames = c.Proxy.UserNames
 	}
 	h.restorer = newRestorer(h.recordClients, c.Log)
 	h.rehearsalClient = newRehearsalClient(h.isVirtual)

@@ -55,6 +55,8 @@ func (d *Doctor) Answer(ctx context.Context, question string) ([]byte, error) {
 		return json.Marshal(d.impairments())
 	case askCRLs:
 		return json.Marshal(d.crls())
+	case askUsers:
+		return json.Marshal(d.userNames())
 	case askHello:
 		return json.Marshal(d.hello())
 	case askLarge:

@@ -50,6 +50,8 @@ type Config struct {
 	RenewalErr func() string
 	// CRLs returns the revocation lists that this node has loaded, by service. It may be nil.
 	CRLs func() map[string]proxy.CRLSummary
+	// UserNames returns a digest of the users in each of this node's own password files. It may be nil.
+	UserNames func() map[string]string
 	// ExamineFiles reads the configuration, and may block on the disk. It may be nil.
 	ExamineFiles func() FileFindings
 	// KnowsSettings reports whether View has the cluster's settings. Nil means that it has.
@@ -112,14 +114,15 @@ func (d *Doctor) Examine(ctx context.Context) Report {
 		return r
 	}
 	var all sync.WaitGroup
-	var own, heard, lists Report
+	var own, heard, lists, users Report
+	all.Go(func() { users = d.compareUsers(ctx) })
 	all.Go(func() { lists = d.compareCRLs(ctx) })
 	all.Go(func() { own = d.examineNode(ctx) })
 	all.Go(func() { heard = d.tryAnnouncements(ctx) })
 	theirs := d.askOthers(ctx)
 	all.Wait()
 	r := own
-	for _, o := range slices.Concat(theirs, []Report{d.moveObstacles(), heard, lists, {Notes: d.unlistedCANotes()}}) {
+	for _, o := range slices.Concat(theirs, []Report{d.moveObstacles(), heard, lists, users, {Notes: d.unlistedCANotes()}}) {
 		r.Nodes = append(r.Nodes, o.Nodes...)
 		r.Checks += o.Checks
 		r.Findings = append(r.Findings, o.Findings...)

@@ -2,22 +2,16 @@ package doctor
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
-	"time"
 
 	"pen/internal/admin/facts"
 	"pen/proxy"
 	"pen/state"
 )
 
-const (
-	askCRLs     = Question + "revocation lists"
-	crlsTimeout = 2 * time.Second
-)
+const askCRLs = Question + "revocation lists"
 
 // nodeCRLs are the revocation lists of a node, by service.
 type nodeCRLs = map[string]proxy.CRLSummary
@@ -46,33 +40,12 @@ func (d *Doctor) compareCRLs(ctx context.Context) (r Report) {
 	if len(services) == 0 {
 		return r
 	}
-	byNode := d.crlsOfAllNodes(ctx)
+	byNode := answersOfAllNodes(ctx, d, askCRLs, d.crls())
 	for _, s := range services {
 		r.Checks++
 		r.add("", "revocation lists", olderCRLs(s, byNode), nil)
 	}
 	return r
-}
-
-// crlsOfAllNodes leaves out older programs, and the silent nodes that other checks report.
-func (d *Doctor) crlsOfAllNodes(ctx context.Context) map[string]nodeCRLs {
-	ctx, cancel := context.WithTimeout(ctx, crlsTimeout)
-	defer cancel()
-	var all sync.WaitGroup
-	var mu sync.Mutex
-	byNode := map[string]nodeCRLs{d.nodeName(): d.crls()}
-	for _, m := range d.others() {
-		all.Go(func() {
-			var theirs nodeCRLs
-			if b, err := d.Cluster.Query(ctx, m.ID.String(), askCRLs); err == nil && json.Unmarshal(b, &theirs) == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				byNode[label(m)] = theirs
-			}
-		})
-	}
-	all.Wait()
-	return byNode
 }
 
 func olderCRLs(s *state.Service, byNode map[string]nodeCRLs) (all []facts.Problem) {

@@ -86,6 +86,7 @@ func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
 			return nil, err
 		}
 	}
+	d.tellOfUsers(r.Rollback)
 	if r.Applies() || r.Replaces() && d.NewText {
 		d.Undone = undoneEdits(d.current, d.Files)
 	}
@@ -99,6 +100,9 @@ func Restored(current, backup *state.Files) (*state.Files, []notice.Notice, erro
 	d.Files.Data = maps.Clone(backup.Data)
 	err := d.keepRevocations(nil)
 	coverReturningLists(d.current.CRLs, d.Files.CRLs)
+	if current != nil {
+		d.tellOfUsers(true)
+	}
 	return d.Files, d.Notices, err
 }
 

@@ -46,17 +46,21 @@ func shareAServer(a, b *state.Service) bool {
 	})
 }
 
-func lostRestrictions(old, now *state.Service) []string {
+func lostRestrictions(old, now *state.Service) (warnings []string) {
 	var lost []string
 	for _, r := range old.Restrictions {
-		if _, stays := now.Restrictions.Find(r.Subject()); !stays {
+		i, stays := now.Restrictions.Find(r.Subject())
+		if !stays {
 			lost = append(lost, r.Subject())
+		} else if next := now.Restrictions[i]; next.Kind == state.RestrictBasic && state.IsStored(r.Value) && !state.IsStored(next.Value) {
+			warnings = append(warnings, fmt.Sprintf("service %s now reads its users from %s on each node, where penctl replace does not reach them; "+
+				"the revision's file was %s", now.Name, next.Value, r.Value))
 		}
 	}
-	if len(lost) == 0 {
-		return nil
+	if len(lost) > 0 {
+		warnings = append(warnings, fmt.Sprintf("the change removes %s from service %s", textfmt.And(lost), now.Name))
 	}
-	return []string{fmt.Sprintf("the change removes %s from service %s", textfmt.And(lost), now.Name)}
+	return warnings
 }
 
 func lostCertificates(old, now *state.Service, v *state.View) (warnings []string) {

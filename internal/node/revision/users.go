@@ -1,36 +1,47 @@
 package revision
 
 import (
+	"bytes"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
+	"pen/internal/base/notice"
 	"pen/internal/base/textfmt"
 	"pen/proxy"
 	"pen/state"
 )
 
-// ReturningUsers returns the warnings of a rollback about the users of `auth basic` who can sign in again,
-// or get a former password back. after has the draft's settings.
-func (d *Draft) ReturningUsers(after *state.View) (warnings []string) {
-	var all state.Restrictions
-	for _, s := range after.Services {
-		all = append(all, s.Restrictions...)
-	}
-	for _, file := range all.Values(state.RestrictBasic) {
-		name, stored := strings.CutPrefix(file, state.StoredPrefix)
-		if !stored {
+// tellOfUsers names the users of `auth basic` whom the draft adds or removes, since an outdated copy of
+// their file looks like any other change. Going back also restores former passwords.
+func (d *Draft) tellOfUsers(goesBack bool) {
+	for _, name := range slices.Sorted(maps.Keys(d.Files.Data)) {
+		was, had := d.current.Data[name]
+		if bytes.Equal(was, d.Files.Data[name]) || !had && !goesBack {
 			continue
 		}
+		file := state.StoredPrefix + name
 		added, changed := proxy.CompareUsers(file, d.current, d.Files)
-		if len(added) > 0 {
-			warnings = append(warnings, fmt.Sprintf("%s admits these users again: %s", name, someUsers(added)))
+		removed, _ := proxy.CompareUsers(file, d.Files, d.current)
+		tell := func(kind notice.Kind, what string, users []string) {
+			if len(users) > 0 {
+				d.tell(kind, "%s %s: %s", name, what, someUsers(users))
+			}
 		}
-		if len(changed) > 0 {
-			warnings = append(warnings, fmt.Sprintf("%s gives these users a former password back: %s", name, someUsers(changed)))
+		if goesBack {
+			tell(notice.KindWarning, "admits these users again", added)
+			tell(notice.KindWarning, "gives these users a former password back", changed)
+		} else {
+			tell(notice.KindHint, "gains these users", added)
+		}
+		switch left, err := proxy.CheckUsers(d.Files, file); {
+		case err != nil: // the change is refused
+		case left == 0:
+			tell(notice.KindWarning, "admits nobody any more, and loses these users", removed)
+		default:
+			tell(notice.KindHint, "loses these users", removed)
 		}
 	}
-	return warnings
 }
 
 // checkKeptUsers returns an error if a superseded local file is the kept one without some of its users.

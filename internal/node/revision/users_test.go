@@ -1,14 +1,36 @@
 package revision
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"pen/state"
 )
 
+const ann, bob, eve = "ann:$apr1$a$VEpBc9VHGUKwI9.yg13Iu0\n", "bob:$apr1$b$VEpBc9VHGUKwI9.yg13Iu0\n", "eve:$apr1$e$VEpBc9VHGUKwI9.yg13Iu0\n"
+
+func TestAChangeNamesTheUsersThatItAddsAndRemoves(t *testing.T) {
+	with := func(users string) *state.Files { return &state.Files{Data: map[string][]byte{"users": []byte(users)}} }
+	for _, c := range []struct{ from, to, want string }{
+		{bob, ann + bob + eve, "[hint: users gains these users: ann and eve]"},
+		{ann + bob, bob, "[hint: users loses these users: ann]"},
+		{ann + bob, "", "[warning: users admits nobody any more, and loses these users: ann and bob]"},
+		{ann, "damaged", "[]"},
+		{"a page", "another page", "[]"},
+	} {
+		d := &Draft{current: with(c.from), Files: with(c.to)}
+		if d.tellOfUsers(false); fmt.Sprint(d.Notices) != c.want {
+			t.Errorf("%+v: got %v", c, d.Notices)
+		}
+	}
+	const want = "[warning: users admits these users again: ann]"
+	if _, got, err := Restored(with(bob), with(ann+bob)); fmt.Sprint(got) != want || err != nil {
+		t.Errorf("a restore: got %v, %v; want %s", got, err, want)
+	}
+}
+
 func TestAnApplyNeverIgnoresTheRemovalOfAUser(t *testing.T) {
-	const ann, bob, eve = "ann:$apr1$a$VEpBc9VHGUKwI9.yg13Iu0\n", "bob:$apr1$b$VEpBc9VHGUKwI9.yg13Iu0\n", "eve:$apr1$e$VEpBc9VHGUKwI9.yg13Iu0\n"
 	for _, c := range []struct {
 		local, replaced string
 		refused         bool
