@@ -7,15 +7,17 @@ import (
 	"pen/state"
 )
 
-// A node in fallback keeps following the names of servers, renewing certificates and rotating the key
-// of session tickets. These wait for the quorum among the forced changes. Fallback may last for weeks,
-// so they are merged: between two changes by an operator there is at most one command with addresses,
-// one with discovered servers, one with certificates, and one for each key that the state keeps.
+// A node in fallback keeps following the names of servers, renewing certificates, rotating the key of
+// session tickets and judging which server is the primary. These wait for the quorum among the forced
+// changes. Fallback may last for weeks, so they are merged: between two changes by an operator there is
+// at most one command with addresses, one with discovered servers, one with certificates, one with
+// verdicts, and one for each key that the state keeps.
 
 // IsObservation reports whether a command is one that a node in fallback forces by itself, because
-// it takes effect only through the state.
+// it takes effect only through the state, or must outlast a restart.
 func IsObservation(c state.Command) bool {
-	return consistsOf[state.UpdateServerIP](c) || consistsOf[state.SetTarget](c) || consistsOf[state.RotateTickets](c) || consistsOf[state.PutCertificate](c)
+	return consistsOf[state.UpdateServerIP](c) || consistsOf[state.SetTarget](c) || consistsOf[state.RotateTickets](c) ||
+		consistsOf[state.PutCertificate](c) || consistsOf[state.UpdateHealth](c)
 }
 
 // consistsOf reports whether c has operations beside its request id, all of type T.
@@ -69,6 +71,8 @@ func subjectOf(o state.Op) subject {
 	switch o := o.(type) {
 	case state.UpdateServerIP:
 		return subject{o.Service, o.Index}
+	case state.UpdateHealth:
+		return subject{o.Service, o.Index}
 	case state.SetTarget:
 		return subject{o.Service, o.Slot}
 	case state.PutCertificate:
@@ -89,6 +93,11 @@ func rebase(o state.Op, before, after *state.View) state.Op {
 			if ip := after.Service(o.Service).Server(o.Index).IP; ip.IsValid() && !ip.IsUnspecified() {
 				o.To = ip
 			}
+		}
+		return o
+	case state.UpdateHealth: // never about silence
+		if s := before.Service(o.Service); s != nil && s.Server(o.Index) != nil {
+			o.From = s.Server(o.Index).Down.Since
 		}
 		return o
 	}

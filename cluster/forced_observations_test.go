@@ -144,3 +144,24 @@ func TestForcedCertificatesAreMergedByName(t *testing.T) {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 }
+
+func TestForcedVerdictsAreMergedByServer(t *testing.T) {
+	address := state.Address{Host: "db.test", IP: netip.MustParseAddr("10.0.0.1")}
+	base, err := state.New().View().Preview(state.Command{Ops: []state.Op{
+		state.SetLevel{Level: state.NewestLevel},
+		state.SetServer{Fields: state.FieldAddress, Server: state.Server{Address: address}},
+		state.SetServer{Index: 1, Fields: state.FieldAddress | state.FieldDown, Server: state.Server{Address: address, Down: state.Down{Since: 1, Reason: "replica"}}},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var pending []state.Command
+	second := state.Down{Since: 5, Reason: "second"}
+	for _, o := range []state.UpdateHealth{{To: state.Down{Since: 5, Reason: "refused"}}, {Index: 1, From: 1}, {From: 5, To: second}} {
+		o.Was = address
+		pending = withObservation(base, 1, pending, withRequestID(state.Command{Time: 9, Ops: []state.Op{o}}))
+	}
+	if got := previewForced(base, 1, pending).Service("").Servers; len(pending) != 1 || got[0].Down != second || got[1].Down.Since != 0 {
+		t.Errorf("%d changes give %v and %v; want one that gives %v and no verdict", len(pending), got[0].Down, got[1].Down, second)
+	}
+}

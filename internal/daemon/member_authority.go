@@ -31,6 +31,7 @@ const (
 	jobDNS                     // looking up the names of servers
 	jobCertificates            // ordering them
 	jobObservation             // a ticket key, or the result of a lookup or order that has begun
+	jobRoles                   // a verdict of single_primary
 	jobs
 )
 
@@ -54,6 +55,7 @@ var verdicts = [jobs][authorities]verdict{
 	jobDNS:          {refused, proposed, refused, kept, kept, refused},
 	jobCertificates: {refused, proposed, refused, kept, refused, refused},
 	jobObservation:  {proposed, proposed, proposed, kept, kept, proposed},
+	jobRoles:        {proposed, proposed, proposed, kept, proposed, proposed},
 }
 
 // A standing is a member's authority at one moment.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"pen/cluster"
 	"pen/state"
@@ -91,8 +92,33 @@ func (m *member) commit(ctx context.Context, c state.Command, forced bool) (stat
 // record proposes an observation. A node that serves without a leader forces those that act only
 // through the state.
 func (m *member) record(ctx context.Context, c state.Command) (state.Result, error) {
+	if slices.ContainsFunc(c.Ops, isAboutHealth) {
+		return m.recordHealth(ctx, c)
+	}
 	if cluster.IsObservation(c) && m.standing().verdict(jobObservation) == kept {
 		return state.Result{}, m.node.Fallback.Keep(c)
+	}
+	return m.node.Propose(ctx, c)
+}
+
+func isAboutHealth(o state.Op) bool {
+	_, ok := o.(state.UpdateHealth)
+	return ok
+}
+
+// recordHealth proposes what checks have shown. A survivor forces the verdicts of single_primary, because
+// no later check could tell which of two primaries has been replaced.
+func (m *member) recordHealth(ctx context.Context, c state.Command) (state.Result, error) {
+	roles, v := state.Command{Time: c.Time}, m.node.View()
+	for _, o := range c.Ops {
+		if u, ok := o.(state.UpdateHealth); ok && !u.Silent && v.Service(u.Service) != nil && v.Service(u.Service).Health.SinglePrimary {
+			roles.Ops = append(roles.Ops, u)
+		}
+	}
+	if len(roles.Ops) > 0 && m.standing().verdict(jobRoles) == kept {
+		if err := m.node.Fallback.Keep(roles); err != nil || len(roles.Ops) == len(c.Ops) {
+			return state.Result{}, err
+		}
 	}
 	return m.node.Propose(ctx, c)
 }
