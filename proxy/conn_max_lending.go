@@ -50,6 +50,12 @@ func (p *Proxy) grantCredits(c *change, stated *state.View) {
 	}
 }
 
+// slotsBesideHungServers returns how many connections f may have in any case. Those that wait for a hung
+// server stay when the credit ends, and may fill the share. Half of it is left for the servers that work.
+func (f *frontend) slotsBesideHungServers(c *credit) int {
+	return min(f.backend.Stranded(), c.below) + f.settings.Load().ConnMax/2
+}
+
 // borrowedSlots returns by how many connections f exceeds its automatic share.
 func (f *frontend) borrowedSlots() int {
 	if f.credit.Load() == nil {
@@ -71,7 +77,7 @@ func (f *frontend) heldSlots() int { return f.settings.Load().ConnMax + f.borrow
 func (f *frontend) connLimit() int {
 	limit := f.settings.Load().ConnMax
 	if c := f.credit.Load(); c != nil {
-		return max(limit, int(f.conns.Load())+max(c.left(), 0))
+		return max(limit, int(f.conns.Load())+max(c.left(), 0), f.slotsBesideHungServers(c))
 	}
 	return limit
 }

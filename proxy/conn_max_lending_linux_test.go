@@ -9,8 +9,8 @@ import (
 )
 
 // newLender returns a proxy with 6,000 slots. The service fixed has 2,000, and eight others a share of 500.
-func newLender(t *testing.T, serve func(duplex)) *testProxy {
-	s := newTestProxy(t, Options{Files: 12_000, Loops: 2, silence: brief}, startServer(t, "127.0.0.1:0", serve))
+func newLender(t *testing.T, serve func(duplex), more ...string) *testProxy {
+	s := newTestProxy(t, Options{Files: 12_000, Loops: 2, silence: brief}, append(more, startServer(t, "127.0.0.1:0", serve))...)
 	s.set(state.OptConnMax, state.Int(0))
 	for _, name := range []string{"a", "b", "c", "d", "e", "f", "udp", "fixed"} {
 		s.apply(state.AddService{Service: name}, setIn(name, state.OptConnMax, state.Int(0)))
@@ -112,4 +112,20 @@ func TestAnExplicitLimitKeepsItsDescriptorsBesideABorrower(t *testing.T) {
 	}
 	s.engine.releaseAdmission(s.frontend("a"))
 	exchange(t, c, "my turn")
+}
+
+func TestAHungServerLeavesHalfOfTheShareWhenTheCreditEnds(t *testing.T) {
+	for name, tt := range map[string]struct{ first, second, want int }{"one hangs": {700, 0, 250}, "both hang": {350, 350, 0}} {
+		s := newLender(t, echo, startServer(t, "127.0.0.1:0", echo))
+		b := s.frontend("").backend
+		s.takeSlots("", 700)
+		b.AddUnanswered(b.Server(0), int64(tt.first))
+		b.AddUnanswered(b.Server(1), int64(tt.second))
+		s.takeSlots("a", 6000)
+		if got := s.takeSlots("", 6000); got != tt.want {
+			t.Errorf("%s: got %d more slots, want %d", name, got, tt.want)
+		}
+		b.AddUnanswered(b.Server(0), -int64(tt.first))
+		b.AddUnanswered(b.Server(1), -int64(tt.second))
+	}
 }

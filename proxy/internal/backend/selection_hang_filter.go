@@ -27,6 +27,24 @@ func (s *Service) AddUnanswered(v *Server, n int64) {
 	v.unanswered.Add(n)
 }
 
+// Stranded returns how many unanswered connections there are beyond the level of the best available
+// server. The filter lets new clients avoid those.
+func (s *Service) Stranded() int {
+	now := s.reporter.clock.At(time.Now())
+	cfg, least, servers := s.config.Load(), int64(math.MaxInt64), int64(0)
+	for i := range cfg.slots {
+		slot := &cfg.slots[i]
+		isFull := func(limit int) bool { return limit > 0 && slot.server.conns.Load() >= int64(limit) }
+		if slot.usable && !cfg.isSkipped(slot.server, now) && !isFull(slot.soft) && !isFull(slot.hard) {
+			least, servers = min(least, slot.server.unanswered.Load()), servers+1
+		}
+	}
+	if servers == 0 {
+		return 0
+	}
+	return int(s.unanswered.Load() - servers*least)
+}
+
 // notAcceptingAfter is how long a server may complete no connect, with connects pending, before it
 // counts as not accepting (machine off, or backlog full). A nearby server never takes that long,
 // and a distant, busy one completes connects all the time.
