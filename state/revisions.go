@@ -161,9 +161,11 @@ type CRLs map[string]CRL
 
 // A CRL is a revocation list whose signature has been verified. Both parts are in DER.
 type CRL struct {
-	Signer []byte `json:"signer"` // a certificate
-	Lists  []byte `json:"lists"`  // more than one if a file had several for the same key of CRLs
+	Signer []byte `json:"signer,omitempty"` // a certificate
+	Lists  []byte `json:"lists,omitempty"`  // more than one if a file had several for the same key of CRLs
 
+	// File stands for both parts in a stored revision, if that file of Data has the same lists.
+	File string `json:"file,omitempty"`
 	// Covered says that the lists of the CA's other keys apply to this key too, although it has a list.
 	Covered bool `json:"covered,omitempty"`
 }

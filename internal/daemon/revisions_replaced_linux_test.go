@@ -1,7 +1,9 @@
 package daemon
 
 import (
+	"crypto/rand"
 	"crypto/tls"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -149,6 +151,18 @@ func TestTheRevocationsOfAnOlderProgramAreTakenOver(t *testing.T) {
 		w.wantAdmitted(ann, false)
 		w.revises("replace -", oneFile(0, "revoked.pem", first), "~ revoked.pem\n", "are admitted again")
 		w.wantAdmitted(ann, true)
+	})
+}
+
+func TestARevisionStoresItsRevocationListOnce(t *testing.T) {
+	withStaff(t, func(w *world, ca *rig.Authority, ann *tls.Config) {
+		noise := make([]byte, 50<<10)
+		rand.Read(noise)
+		list := ca.CRL(base64.StdEncoding.EncodeToString(noise), 2, ann)
+		w.revises("replace -", oneFile(0, "revoked.pem", list), "revision 2\n")
+		if got := len(w.nodes[0].state.View().Revision().Contents); got > len(list) {
+			w.t.Errorf("a file of %d bytes makes a revision of %d", len(list), got)
+		}
 	})
 }
 

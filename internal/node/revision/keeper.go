@@ -62,7 +62,7 @@ func (k *Keeper) Seal(v *state.View, files *state.Files, by string) (state.AddRe
 	}
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
-	if err := errors.Join(json.NewEncoder(w).Encode(files), w.Close()); err != nil {
+	if err := errors.Join(json.NewEncoder(w).Encode(withoutCopiedLists(files)), w.Close()); err != nil {
 		return state.AddRevision{}, err
 	}
 	r := state.Revision{
@@ -122,7 +122,11 @@ func (k *Keeper) decrypt(r state.Revision, into **state.Files) error {
 		return err
 	}
 	*into = &state.Files{}
-	return json.NewDecoder(io.LimitReader(text, maxJSON)).Decode(*into)
+	if err := json.NewDecoder(io.LimitReader(text, maxJSON)).Decode(*into); err != nil {
+		return err
+	}
+	restoreCopiedLists(*into)
+	return nil
 }
 
 // WithFiles returns v with the files of its revision. If they cannot be read, they are missing.

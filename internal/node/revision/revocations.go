@@ -2,7 +2,6 @@ package revision
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -82,34 +81,6 @@ func ownCRLFiles(v *state.View) (all [][]byte) {
 		}
 	}
 	return all
-}
-
-// Salvage returns the operations that give the settings of v the newer revocation lists of a command
-// that has lost to another revision; none if it has no such list.
-func (k *Keeper) Salvage(v *state.View, lost state.Command) ([]state.Op, error) {
-	for _, o := range lost.Ops {
-		add, ok := o.(state.AddRevision)
-		if !ok || len(v.Revisions()) == 0 {
-			continue
-		}
-		var files *state.Files
-		current, err := k.Open(v)
-		if err := errors.Join(err, k.decrypt(add.Revision, &files)); err != nil {
-			return nil, err
-		}
-		next := *current
-		next.CRLs = state.CRLs{}
-		addNewer(next.CRLs, current.CRLs)
-		addNewer(next.CRLs, files.CRLs)
-		if maps.EqualFunc(current.CRLs, next.CRLs, func(a, b state.CRL) bool { return bytes.Equal(a.Lists, b.Lists) }) {
-			break
-		}
-		coverReturningLists(current.CRLs, next.CRLs)
-		add, err = k.Seal(v, &next, add.Revision.By)
-		add.Renewal = v.Level() >= state.RenewalLevel
-		return []state.Op{state.IfSeed{Sum: v.SeedSum()}, add}, err
-	}
-	return nil, nil
 }
 
 // isOlder compares two lists of one series. The zero CRL is the oldest.
