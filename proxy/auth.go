@@ -41,8 +41,9 @@ func (r *restriction) refusal(response *http1.Response) destination {
 	return destination{answerer: r.owner, cause: Unauthorized, response: response}
 }
 
-func (r *restriction) failure(why error) destination {
-	return destination{answerer: r.owner, cause: AuthFailed, response: cmp.Or(r.owner.errorPage.Load(), authUnavailable), err: why}
+func (r *restriction) failure(entry *frontend, why error) destination {
+	page := cmp.Or(r.owner.errorPage.Load(), entry.errorPage.Load(), authUnavailable)
+	return destination{answerer: r.owner, cause: AuthFailed, response: page, err: why}
 }
 
 // asksLike reports whether two lines would make the same check.
@@ -72,7 +73,7 @@ func (x *httpExchange) authenticate(d *destination, to *frontend, lines []*restr
 		default:
 			file, credentials := r.users.current.Load(), http1.OnlyValue(head, "Authorization")
 			if file == nil {
-				*d = r.failure(errNoUsers)
+				*d = r.failure(x.entry, errNoUsers)
 				return
 			}
 			var worthHashing bool

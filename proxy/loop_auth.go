@@ -95,7 +95,7 @@ func (l *loop) continueAuth(c *conn) {
 	check, verdict := w.checks[0], w.verdict
 	switch w.checks, w.decided = slices.Delete(w.checks, 0, 1), false; {
 	case w.err != nil:
-		h.plan.destination = check.failure(w.err)
+		h.plan.destination = check.failure(h.entry, w.err)
 	case !verdict.Admits:
 		h.plan.destination = check.refusal(verdict.Refusal)
 	case len(w.checks) == 0:
