@@ -18,7 +18,10 @@ import (
 // does for many other reasons. Trying the four combinations turns a guess into a finding.
 
 // A framing is what surrounds the requests on a connection to a server.
-type framing struct{ tls, proxyHeader bool }
+type framing struct {
+	tls, proxyHeader bool
+	garbled          bool // the PROXY header begins with a wrong letter
+}
 
 // framingTimeout is for one request.
 const framingTimeout = time.Second
@@ -26,7 +29,7 @@ const framingTimeout = time.Second
 // ProtocolMismatch finds out whether v, a web server of s, fails to understand requests as pen sends
 // them, but understands them in another way. If not, both results are empty.
 func ProtocolMismatch(ctx context.Context, s *state.Service, v *state.Server) (what, fix string) {
-	set := framing{s.ServerTLS.Mode != state.ServerTLSOff, s.ProxyOut != state.ProxyOff}
+	set := framing{tls: s.ServerTLS.Mode != state.ServerTLSOff, proxyHeader: s.ProxyOut != state.ProxyOff}
 	fits := set.works
 	if set.tls {
 		fits = set.getsCertificate
@@ -34,8 +37,12 @@ func ProtocolMismatch(ctx context.Context, s *state.Service, v *state.Server) (w
 	if fits(ctx, s, v) {
 		return "", ""
 	}
-	for _, other := range []framing{{!set.tls, set.proxyHeader}, {set.tls, !set.proxyHeader}, {!set.tls, !set.proxyHeader}} {
-		if other.works(ctx, s, v) && !fits(ctx, s, v) && ctx.Err() == nil { // it may have just recovered
+	for _, other := range []framing{
+		{tls: !set.tls, proxyHeader: set.proxyHeader},
+		{tls: set.tls, proxyHeader: !set.proxyHeader},
+		{tls: !set.tls, proxyHeader: !set.proxyHeader},
+	} {
+		if other.works(ctx, s, v) && !other.worksGarbled(ctx, s, v) && !fits(ctx, s, v) && ctx.Err() == nil { // it may have just recovered
 			return other.insteadOf(set)
 		}
 	}
@@ -73,6 +80,13 @@ func (f framing) works(ctx context.Context, s *state.Service, v *state.Server) b
 	return err == nil && check.Run(ctx, &health.Server{Dial: dial, Address: netip.AddrPortFrom(v.IP, v.Port).String(), Host: s.Health.Host}) == nil
 }
 
+// worksGarbled reports whether v also seems to understand a request after a garbled PROXY header. Its
+// answer is then an error page with another status than 400, and proves nothing.
+func (f framing) worksGarbled(ctx context.Context, s *state.Service, v *state.Server) bool {
+	f.garbled = true
+	return f.proxyHeader && f.works(ctx, s, v)
+}
+
 // getsCertificate reports whether v shows a certificate. That proves a framing with TLS right, even
 // if v then refuses the request, for its path or for want of a client certificate.
 func (f framing) getsCertificate(ctx context.Context, s *state.Service, v *state.Server) bool {
@@ -94,7 +108,11 @@ func (f framing) dial(ctx context.Context, s *state.Service, v *state.Server) (n
 		return nil, err
 	}
 	if f.proxyHeader {
-		_, _ = conn.Write(proxy.OwnProxyHeader(cmp.Or(s.ProxyOut, state.ProxyV1), conn)) // the request fails too
+		header := proxy.OwnProxyHeader(cmp.Or(s.ProxyOut, state.ProxyV1), conn)
+		if f.garbled {
+			header = append([]byte("X"), header[1:]...)
+		}
+		_, _ = conn.Write(header) // the request fails too
 	}
 	if f.tls { // the request has nothing to protect
 		conn = tls.Client(conn, &tls.Config{ServerName: cmp.Or(s.ServerTLS.Name, s.Health.Host, v.Host), InsecureSkipVerify: true})
