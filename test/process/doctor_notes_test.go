@@ -124,6 +124,14 @@ func TestCertificatesThatChecksSee(t *testing.T) {
 	d.awaitProblems()
 }
 
+func TestAFailedCheckNamesItsHealthPort(t *testing.T) {
+	t.Parallel()
+	d := place(t)
+	webServer(t, d.backendAddr(0), nil, nil)
+	d.startWithLines("listen {listen}; health http /; health_interval 0.2; health_port 9000; server web1 {a}")
+	d.awaitReply("doctor", "ago: connection refused\n", "the check goes to health_port 9000", "mend: check that the server listens on port 9000")
+}
+
 func TestClientErrorsAreANote(t *testing.T) {
 	t.Parallel()
 	d, _ := withServers(t, "http\n", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) })

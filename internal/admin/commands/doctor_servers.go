@@ -95,8 +95,10 @@ func addServerCauses(ctx context.Context, n *facts.Node, view *state.View) (unkn
 		if s.cause.Kind == "" {
 			continue
 		}
+		// The protocol at the clients' port does not explain a failure at another one.
+		explains := s.cause.Kind != facts.ServerProtocol || !failsAtCheckPort(s.Server)
 		for i := range n.Problems {
-			if p := &n.Problems[i]; p.Service == s.cause.Service && p.Server == s.cause.Server {
+			if p := &n.Problems[i]; explains && p.Service == s.cause.Service && p.Server == s.cause.Server {
 				p.Why, p.Fix = "", "" // guesses, which would now mislead
 			}
 		}

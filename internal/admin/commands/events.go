@@ -12,6 +12,7 @@ import (
 
 	"pen/cluster"
 	"pen/internal/admin/facts"
+	"pen/internal/base/notice"
 	"pen/internal/base/textfmt"
 	"pen/state"
 )
@@ -36,7 +37,9 @@ func (h *Handler) events(ctx context.Context, r request) error {
 	if len(r.Args) > 0 {
 		most = r.Args[0].Int
 	}
-	for _, e := range all[max(0, len(all)-most):] {
+	shown := all[max(0, len(all)-most):]
+	adviseOfCheckPorts(ctx, shown)
+	for _, e := range shown {
 		fmt.Fprintf(r.w, "%s %s %s\n", e.Time.Format(time.RFC3339), e.Kind, e.Text)
 	}
 	if len(all) == 0 {
@@ -46,6 +49,16 @@ func (h *Handler) events(ctx context.Context, r request) error {
 		fmt.Fprintf(r.w, "without the refusals of %s: no answer\n", strings.Join(silent, ", "))
 	}
 	return nil
+}
+
+// adviseOfCheckPorts names the ports that have failed, since an event has only the one for clients. It
+// is advice, because the replicas of a sound database fail their checks too.
+func adviseOfCheckPorts(ctx context.Context, events []facts.Event) {
+	for i := range events {
+		if e := &events[i]; e.CheckPort != 0 {
+			notice.Advise(ctx, "%s: the failed checks went to health_port %d", e.Service, e.CheckPort)
+		}
+	}
 }
 
 // Events returns the recent events of all nodes, the newest last. silent lists the nodes whose

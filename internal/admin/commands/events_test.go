@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pen/internal/admin/facts"
+	"pen/internal/base/notice"
 	"pen/proxy"
 	"pen/state"
 )
@@ -67,6 +68,18 @@ func TestWhatANodeReplaysAtItsStartIsNoEvent(t *testing.T) {
 	h.NoteView()
 	if got, want := texts(h.transitions.list()), []string{"default: server 1 (10.0.0.1:80) is up"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestEventsHintAtTheHealthPort(t *testing.T) {
+	h := looker(t, 0)
+	for i, port := range []uint16{9000, 9000, 0} {
+		h.NoteTransition(&proxy.ServerTransition{Service: "web", Server: i, Number: i, Down: true, Reason: "connection refused", CheckPort: port})
+	}
+	ctx, notices := notice.Collect(t.Context())
+	adviseOfCheckPorts(ctx, h.transitions.list())
+	if got, want := fmt.Sprint(notices.Take()), "[hint: web: the failed checks went to health_port 9000]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 

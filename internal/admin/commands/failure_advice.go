@@ -44,3 +44,20 @@ func failureAdvice(s *facts.Service, v *facts.Server) (why, fix string) {
 	}
 	return "", ""
 }
+
+// failsAtCheckPort reports whether v fails a check that goes to another port than its clients.
+func failsAtCheckPort(v *facts.Server) bool { return v.Condition.FailsCheck && v.CheckPort != 0 }
+
+// addCheckPort names the port that has failed, since the text of p has only the one for clients.
+func addCheckPort(p *facts.Problem, v *facts.Server) {
+	if !failsAtCheckPort(v) {
+		return
+	}
+	if p.Why != "" {
+		p.Why += "; "
+	}
+	p.Why += fmt.Sprintf("the check goes to health_port %d", v.CheckPort)
+	if !acceptsConnections(*v) {
+		p.Fix = fmt.Sprintf("check that the server listens on port %d, and that the nodes can reach it", v.CheckPort)
+	}
+}

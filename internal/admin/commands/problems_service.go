@@ -104,6 +104,7 @@ func serviceProblems(s *facts.Service) (all []facts.Problem) {
 				p.Why, p.Fix = secondPrimaryAdvice(s, v)
 			} else {
 				p.Why, p.Fix = failureAdvice(s, v)
+				addCheckPort(&p, v)
 			}
 		case failsRequests(v):
 			p.Kind, p.Text = facts.ServerErrors, fmt.Sprintf("server %s answered %.0f %% of %d requests in the last minute with 5xx, or not at all",

@@ -58,7 +58,7 @@ func (l *serverEvents) note(t *proxy.ServerTransition, at time.Time) {
 	if l.down[id] = true; !t.Down {
 		delete(l.down, id)
 	}
-	e := facts.Event{Time: at, Kind: facts.EventServer, Service: t.Service, Server: slotText(t.Number), Why: t.Reason}
+	e := facts.Event{Time: at, Kind: facts.EventServer, Service: t.Service, Server: slotText(t.Number), Why: t.Reason, CheckPort: t.CheckPort}
 	name := t.Address
 	if t.Name != "" {
 		name = t.Name + ", " + t.Address
@@ -132,6 +132,9 @@ func (h *Handler) NoteView() {
 					l.down[serverID{s.Name, i}] = true
 				}
 				continue
+			}
+			if port := s.Health.PortFor(srv); srv.Down.Since != 0 && !srv.Path() && port != cmp.Or(srv.Port, s.Listen.Addr.Port()) {
+				t.CheckPort = port
 			}
 			at := now
 			if since := max(srv.Down.Since, srv.Silent.Since, srv.FailedAt); t.Down && since != 0 {

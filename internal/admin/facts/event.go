@@ -25,6 +25,9 @@ type Event struct {
 	By      string    `json:"by,omitempty"`     // who has asked for it
 	Why     string    `json:"why,omitempty"`    // the reason in a word
 	Text    string    `json:"text"`             // what has happened, in words
+
+	// CheckPort is the health_port at which the server has failed, if its clients use another port.
+	CheckPort uint16 `json:"-"`
 }
 
 // RefusalText explains a reason for refusing clients, given by the name of its counter.

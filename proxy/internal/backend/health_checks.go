@@ -94,6 +94,22 @@ func (cfg *serviceConfig) hasPortForChecks(v *Server) bool {
 	return v.path == "" && port != 0 && port != cmp.Or(v.addr.Port(), cfg.Listen.Addr.Port())
 }
 
+// failedCheckPort returns the port at which v fails its checks, if clients use another one; otherwise 0.
+func (cfg *serviceConfig) failedCheckPort(v *Server) uint16 {
+	if v.down.Load() == nil || !cfg.hasPortForChecks(v) {
+		return 0
+	}
+	return cfg.healthPort(v)
+}
+
+// checkPortAttr returns failedCheckPort for the log, which omits the empty attribute.
+func (s *Service) checkPortAttr(v *Server) slog.Attr {
+	if port := s.config.Load().failedCheckPort(v); port != 0 {
+		return slog.Int("health_port", int(port))
+	}
+	return slog.Attr{}
+}
+
 // plan returns the plan for checking v with its service's health settings.
 func (h *Monitor) plan(s *Service, cfg *serviceConfig, v *Server, check *health.Check) health.Plan {
 	address := v.String()
@@ -204,13 +220,13 @@ func (h *Monitor) note(k checkedServer, r health.Result) {
 	switch {
 	case !turned && !errors.Is(r.Err, health.ErrMismatch):
 		// No transition: the server's connects disagree, or have caused it already.
-		s.log.Debug("health checks of a server that fails", "service", s.name, v.Attrs(), "check", s.checkName(), "passed", !r.Down, "why", r.Err)
+		s.log.Debug("health checks of a server that fails", "service", s.name, v.Attrs(), "check", s.checkName(), "passed", !r.Down, "why", r.Err, s.checkPortAttr(v))
 	case !r.Down:
 		s.log.Info("server is up", "service", s.name, v.Attrs(), "check", s.checkName(), "after", (time.Duration(now-old.Since) * time.Millisecond).Round(time.Second))
 	case errors.Is(r.Err, health.ErrMismatch):
-		s.log.Error("server is down, and its health check can never succeed", "service", s.name, v.Attrs(), "check", s.checkName(), "why", r.Err)
+		s.log.Error("server is down, and its health check can never succeed", "service", s.name, v.Attrs(), "check", s.checkName(), "why", r.Err, s.checkPortAttr(v))
 	default:
-		s.log.Warn("server is down", "service", s.name, v.Attrs(), "check", s.checkName(), "why", r.Err)
+		s.log.Warn("server is down", "service", s.name, v.Attrs(), "check", s.checkName(), "why", r.Err, s.checkPortAttr(v))
 	}
 	if cfg := s.config.Load(); r.Down && cfg.noneUp(now) {
 		s.log.Error("all servers are down by their health checks", "service", s.name, "clients", cfg.whenAllDown(now))

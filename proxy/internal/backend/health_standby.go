@@ -169,7 +169,7 @@ func (s *Service) followRole(serving bool) {
 		v.transitions.down = announcedDown
 		v.transitions.mu.Unlock()
 		if why := cmp.Or(v.downNow().Reason, "found while this node stood by"); s.noteTransition(v, why) {
-			s.log.Info("server changed before the takeover", "service", s.name, v.Attrs(), "down", !announcedDown, "why", why)
+			s.log.Info("server changed before the takeover", "service", s.name, v.Attrs(), "down", !announcedDown, "why", why, s.checkPortAttr(v))
 		}
 		s.reporter.queue(v)
 	}

@@ -22,6 +22,8 @@ type ServerTransition struct {
 	Address string
 	Down    bool
 	Reason  string
+	// CheckPort is the health_port of a failed check, if clients use another port; otherwise 0.
+	CheckPort uint16
 }
 
 // transitions tracks the up and down transitions of one server.
@@ -81,6 +83,7 @@ func (s *Service) noteTransition(v *Server, reason string) bool {
 	if s.transitionHook != nil && s.transitionHook.notify != nil {
 		s.transitionHook.notify(ServerTransition{
 			Service: s.name, Server: v.index, Number: v.Number(), Name: v.Name(), Address: v.String(), Down: down, Reason: reason,
+			CheckPort: cfg.failedCheckPort(v),
 		})
 	}
 	return true

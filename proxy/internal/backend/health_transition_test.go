@@ -199,3 +199,18 @@ func TestWithoutABlacklistTimeNobodyGoesDown(t *testing.T) {
 	w.log.Reset()
 	w.wantTransitions()
 }
+
+func TestTheLogNamesThePortOfAFailedCheck(t *testing.T) {
+	for _, port := range []int{0, 9000} {
+		w := newObserved(t, 1)
+		w.set(state.OptHealth, state.Text("tcp"))
+		w.set(state.OptHealthPort, state.Int(port))
+		var got uint16
+		w.transitionHook.notify = func(c ServerTransition) { got = c.CheckPort }
+		w.checked(0, errAnswer)
+		line, _, _ := strings.Cut(w.log.String(), "\n")
+		if int(got) != port || strings.Contains(line, fmt.Sprint(" health_port=", port)) != (port != 0) {
+			t.Errorf("health_port %d: the transition has %d, and the log:\n%s", port, got, line)
+		}
+	}
+}
