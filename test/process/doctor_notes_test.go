@@ -4,6 +4,7 @@ package process
 
 import (
 	"encoding/json"
+	"net"
 	"net/http"
 	"os/exec"
 	"slices"
@@ -130,6 +131,24 @@ func TestAFailedCheckNamesItsHealthPort(t *testing.T) {
 	webServer(t, d.backendAddr(0), nil, nil)
 	d.startWithLines("listen {listen}; health http /; health_interval 0.2; health_port 9000; server web1 {a}")
 	d.awaitReply("doctor", "ago: connection refused\n", "the check goes to health_port 9000", "mend: check that the server listens on port 9000")
+}
+
+func TestServersThatNeverAnswerAreANote(t *testing.T) {
+	t.Parallel()
+	d := place(t)
+	webServer(t, d.backendAddr(0), func(l net.Listener) net.Listener { return headerListener{l} }, nil)
+	d.startWithLines("listen {listen}; server web1 {a}")
+	for range 10 {
+		if response, err := http.Get("http://" + d.expand([]string{"{listen}"})[0]); err == nil {
+			response.Body.Close()
+		}
+	}
+	d.awaitReply("doctor", "note: default: the servers have sent nothing in 10 connections")
+	d.ask("proxy_out v1")
+	d.get()
+	if !rig.Eventually(rig.Patience, func() bool { return !strings.Contains(d.ask("doctor"), "sent nothing") }) {
+		t.Errorf("the note outlasts an answer:\n%s", d.ask("doctor"))
+	}
 }
 
 func TestClientErrorsAreANote(t *testing.T) {

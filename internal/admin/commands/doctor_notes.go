@@ -6,6 +6,7 @@ import (
 
 	"pen/internal/admin/facts"
 	"pen/internal/base/textfmt"
+	"pen/internal/config"
 	"pen/state"
 )
 
@@ -18,7 +19,12 @@ func serviceNotes(services []facts.Service, view *state.View) (all []string) {
 		if share, of := clientErrorShare(f); share >= nearlyAll && of >= minJudgedRequests {
 			notes = append(notes, fmt.Sprintf("the servers answered %.0f %% of %d requests in the last minute with 4xx; http_log shows the requests", 100*share, of))
 		}
-		if s := view.Service(f.Name); s != nil && mayEncryptTwice(s) {
+		s := view.Service(f.Name)
+		if n := unansweredConnections(f); n >= minJudgedRequests && s != nil && s.Protocol != state.UDP && !config.Direct(s) {
+			notes = append(notes, fmt.Sprintf("the servers have sent nothing in %d connections; "+
+				"if they should answer, they may expect a PROXY header (proxy_out) or TLS (ssl_servers)", n))
+		}
+		if s != nil && mayEncryptTwice(s) {
 			notes = append(notes, "clients of this port usually speak TLS, which would be encrypted twice: "+
 				"remove `ssl_servers` to pass their TLS through, or add ssl_certificate")
 		}
@@ -37,6 +43,24 @@ func clientErrorShare(s *facts.Service) (share float64, of uint64) {
 		}
 	}
 	return share / float64(max(of, 1)), of
+}
+
+// unansweredConnections returns how many connections to the servers have ended, if clients have sent
+// data and no server ever has. With HTTP it is 0, since failed requests are a problem of their own.
+func unansweredConnections(s *facts.Service) int64 {
+	var ended int64
+	var sent uint64
+	for i := range s.Servers {
+		v := &s.Servers[i]
+		if v.Received > 0 || v.FirstByteTime() > 0 {
+			return 0
+		}
+		ended, sent = ended+int64(v.Connects-v.Failures)-int64(v.Connections), sent+v.Sent
+	}
+	if sent == 0 || s.Requests != nil {
+		return 0
+	}
+	return ended
 }
 
 // mayEncryptTwice reports whether s adds TLS to what it gets, unopened, at a usual port for TLS.
