@@ -29,7 +29,7 @@ var balanceKeyword = Keyword{
 var stickyKeyword = Keyword{
 	Name: "sticky", Kind: KindReplicated, PerService: true, NotOriginal: true,
 	Args:  []Arg{{Name: "MODE", Type: TypeEnum, Among: []string{"address", "off", "cookie"}}, {Name: "NAME", Type: TypeText, Optional: true}},
-	Help:  "keep a client on its server by its address, by the cookie NAME, or not at all",
+	Help:  "keep a client on its server by its address, by pen's own cookie NAME, or not at all",
 	check: checkSticky, ops: stickyOps, reply: queryReply(stickyOf),
 }
 
