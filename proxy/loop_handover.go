@@ -33,7 +33,7 @@ func (ln *listener) inherit(from Sockets) bool {
 		return false
 	}
 	delete(from, name)
-	ln.fd = sock.FD(fds[0])
+	ln.fd, ln.shared = sock.FD(fds[0]), true
 	switch {
 	case ln.udp:
 		for _, fd := range fds {
@@ -43,6 +43,23 @@ func (ln *listener) inherit(from Sockets) bool {
 		ln.backlog, ln.noDelay = 0, !ln.noDelay // makes configureListener set both again
 	}
 	return true
+}
+
+// OwnInherited is called when the previous process has given the listeners up. Until then a failure
+// here must leave their sockets and files as they are, since that process goes on.
+func (p *Proxy) OwnInherited() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.setShared(false)
+}
+
+// setShared says whether another process uses the listeners too. The caller holds mu.
+func (p *Proxy) setShared(shared bool) {
+	for _, ln := range p.listeners() {
+		ln.mu.Lock()
+		ln.shared = shared
+		ln.mu.Unlock()
+	}
 }
 
 // CloseInherited closes the sockets of Options.Inherited that no service wants any more.
@@ -112,11 +129,7 @@ func (p *Proxy) Resume() {
 // no later change would reach them here.
 func (p *Proxy) FinishHandover() {
 	p.mu.Lock()
-	for _, ln := range p.listeners() {
-		ln.mu.Lock()
-		ln.file, ln.shared = nil, true
-		ln.mu.Unlock()
-	}
+	p.setShared(true)
 	p.handedOver.Store(true)
 	p.updateSupervision()
 	if p.base != nil && !p.closed {

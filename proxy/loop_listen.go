@@ -130,9 +130,11 @@ func (ln *listener) socket(l *loop) sock.FD {
 }
 
 // unlink removes the file of a Unix socket, if it still is the file that the
-// listener made.
+// listener made and no other process uses it.
 func (ln *listener) unlink() {
-	if ln.file == nil {
+	ln.mu.Lock()
+	defer ln.mu.Unlock()
+	if ln.file == nil || ln.shared {
 		return
 	}
 	if now, err := os.Lstat(ln.path); err == nil && os.SameFile(now, ln.file) {

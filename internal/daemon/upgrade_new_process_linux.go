@@ -301,6 +301,8 @@ func (d *daemon) runAsSuccessor(ctx context.Context) error {
 			if err := d.attachState(); err != nil {
 				d.log.Error("the state is not on the disk yet; it is tried again with each change", "err", err)
 			}
+			d.proxy.OwnInherited()
+			d.control.OwnInherited()
 			close(p.yours)
 			exporting.Go(func() { _ = d.proxy.ExportRevocations(ctx, d.sendRevoked) }) // it may have ended
 			d.log.Info("took over", "from", p.pid, "conns_left_there", m.Conns)

@@ -301,12 +301,19 @@ func TestUpgradeThatFails(t *testing.T) {
 	d.backend(0)
 	u := upgradableAt(t, d, file, "-p", filepath.Join(d.dir, "pid"))
 	pid := u.pid()
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
 	for _, c := range []struct{ name, program, settings, want string }{
 		{"it ends at once", "#!/bin/sh\nexit 3\n", "", "exit status 3"},
 		{"it is no program", "nothing", "", "exec format error"},
 		{"it hangs", "#!/bin/sh\nexec sleep 60\n", "", "not ready in time"},
 		{"it ends with a message", "#!/bin/sh\necho no such option >&2; exit 2\n", "", "no such option"},
 		{"its file is wrong", "", "nonsense here\n", "nonsense"},
+		{"a port of its file is taken", "", "service b\nlisten " + taken.Addr().String() + "\ndummy\nservice default\n", "already in use"},
+		{"a file of users is missing", "", "http\nauth basic /no/users\n", "/no/users"},
 	} {
 		u.install(rig.Pen(t))
 		if c.program != "" {

@@ -158,12 +158,16 @@ func (s *Server) Close() error {
 	return nil
 }
 
+// OwnInherited is called when the other process has given the inherited sockets up. Until then, Close
+// leaves the file of a Unix socket to that process.
+func (s *Server) OwnInherited() { s.port.setShared(false) }
+
 // CloseAfterTakeover is Close after a takeover: the other process keeps using the sockets, so the
 // file of a Unix socket stays. Clients that have already connected are still answered here, and
 // notice no interruption.
 func (s *Server) CloseAfterTakeover() {
 	s.left.Store(true)
-	s.port.leave()
+	s.port.setShared(true)
 	_ = s.Close() // never fails
 }
 

@@ -17,6 +17,7 @@ func open(ctx context.Context, a Address, inherited Sockets) ([]net.Listener, er
 		return listenTCP(ctx, a.TCP, inherited)
 	}
 	l, err := inherited.inheritListener(unixName(a.Path))
+	shared := l != nil
 	if l == nil && err == nil {
 		l, err = listenUnix(ctx, a.Path)
 	}
@@ -28,19 +29,20 @@ func open(ctx context.Context, a Address, inherited Sockets) ([]net.Listener, er
 		l.Close()
 		return nil, err
 	}
-	return []net.Listener{&unixListener{l.(*net.UnixListener), a.Path, made}}, nil
+	return []net.Listener{&unixListener{l.(*net.UnixListener), a.Path, made, shared}}, nil
 }
 
 // unixListener removes its socket file on Close, unless the file has been replaced.
 type unixListener struct {
 	*net.UnixListener
-	path string
-	made os.FileInfo // nil: the socket stays
+	path   string
+	made   os.FileInfo
+	shared bool // another process uses the socket too, so its file stays
 }
 
 func (l *unixListener) Close() error {
 	err := l.UnixListener.Close()
-	if err != nil || l.made == nil {
+	if err != nil || l.shared {
 		return err
 	}
 	if now, err := os.Lstat(l.path); err == nil && os.SameFile(now, l.made) {

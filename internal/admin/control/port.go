@@ -139,13 +139,13 @@ func (p *Port) Close() {
 	p.listeners, p.closed = nil, true
 }
 
-// leave makes Close keep the files of Unix sockets.
-func (p *Port) leave() {
+// setShared says whether Close keeps the files of Unix sockets for another process.
+func (p *Port) setShared(shared bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, l := range p.listeners {
 		if u, ok := l.(*unixListener); ok {
-			u.made = nil
+			u.shared = shared
 		}
 	}
 }
