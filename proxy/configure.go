@@ -146,7 +146,7 @@ func (p *Proxy) publish(c *change) {
 // finish does what follows from c, and may wait for the loops.
 func (p *Proxy) finish(c *change) {
 	if c.ofSettings && slices.ContainsFunc(c.services, func(b *builtService) bool { return b.tls.Revocations() != nil }) {
-		p.engine.closeRevoked()
+		p.closeRevoked()
 	}
 	p.setTicketKeys(c.view)
 	for _, b := range c.services {

@@ -62,6 +62,6 @@ func (p *Proxy) ImportRevocations(message []byte) (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.engine.successorsLists.Store(&s)
-	p.engine.closeRevoked()
+	p.closeRevoked()
 	return nil
 }

@@ -33,7 +33,7 @@ func (p *Proxy) watchClientTrust(ctx context.Context, f *frontend) {
 func (p *Proxy) applyClientTrust(f *frontend) {
 	if lists := f.tls.Load().Revocations(); lists != f.enforced {
 		f.enforced = lists
-		p.engine.closeRevoked()
+		p.closeRevoked()
 	}
 	if t, cas := *f.terms.Load(), f.tls.Load().ClientCAs(); t.auth.cas != cas {
 		t.auth.cas = cas

@@ -11,10 +11,11 @@ import (
 // change, so no request looks at them.
 
 // closeRevoked resets the connections of revoked clients, and waits for that.
-func (e *engine) closeRevoked() {
-	e.onAllLoops(func(l *loop) {
+func (p *Proxy) closeRevoked() {
+	inForce := p.revocations()
+	p.engine.onAllLoops(func(l *loop) {
 		l.conns.all(func(c *conn) {
-			if l.isRevoked(c) {
+			if l.isRevoked(c) || l.isRevokedLeftover(c, inForce) {
 				l.setCause(c, c.frontend.reject(Revoked, c.client))
 				l.abort(c)
 			}
@@ -50,6 +51,25 @@ func (l *loop) isRevoked(c *conn) bool {
 	a := l.conns.arrival(c)
 	owner := a.listener.frontend.Load()
 	return revokedBy(owner) || a.terms.service != owner && revokedBy(a.terms.service)
+}
+
+// isRevokedLeftover is isRevoked for a connection whose service has been removed, and so gets no newer
+// lists. It may be back under any name.
+func (l *loop) isRevokedLeftover(c *conn, inForce map[string]*certs.Revocations) bool {
+	secure := c.half[clientSide].tls
+	if secure == nil {
+		return false
+	}
+	f := l.conns.arrival(c).terms.service
+	if !f.removed.Load() {
+		return false
+	}
+	for service, lists := range inForce {
+		if (service == f.name || f.settings.Load().TLS.CRLFile != "") && lists.Revokes(secure.conn.ConnectionState().VerifiedChains) {
+			return true
+		}
+	}
+	return false
 }
 
 // RevocationFaults returns which of a service's revocation lists are outdated, and why their file could

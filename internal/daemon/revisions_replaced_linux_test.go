@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -96,6 +98,31 @@ func TestAReturningListDoesNotOverruleThatOfANewKey(t *testing.T) {
 			w.revises(back, noUpload)
 			w.wantAdmitted(ann, false)
 			w.wantAdmitted(bob, true)
+		}
+	})
+}
+
+func TestARevocationEndsAConnectionThatHasOutlivedItsService(t *testing.T) {
+	withStaff(t, func(w *world, ca *rig.Authority, ann *tls.Config) {
+		server, err := net.Listen("tcp", "127.0.0.1:0") // its backlog accepts
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		defer server.Close()
+		tunnel := strings.Replace(staffSite, "http / respond 200", "server a "+server.Addr().String(), 1)
+		w.revises("apply -", w.site(baseSite, tunnel), "revision 2\n")
+		c, err := tls.Dial("tcp", w.expand("127.0.0.2:$PORT1"), ann)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		defer c.Close()
+		w.sees("service staff connections", "127.0.0.")
+		w.revises("apply -", w.site(baseSite), "revision 3\n")
+		w.revises("rollback", noUpload, "revision 4\n")
+		w.revises("replace -", oneFile(0, "revoked.pem", ca.CRL("", 2, ann)), "revision 5\n")
+		c.SetDeadline(time.Now().Add(rig.Patience))
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+			w.t.Errorf("the connection ends with %v, want a reset", err)
 		}
 	})
 }
