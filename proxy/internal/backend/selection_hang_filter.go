@@ -50,9 +50,14 @@ func (s *Service) Stranded() int {
 // and a distant, busy one completes connects all the time.
 const notAcceptingAfter = state.Time(50)
 
+// longestPoll is for how long a late answer shows that a server's unanswered connections are long polls.
+const longestPoll = state.Time(60_000)
+
 // hangFilter holds the thresholds above which new clients skip an unresponsive server.
 type hangFilter struct {
-	maxUnanswered     int64      // unanswered connections that a server may have
+	maxUnanswered     int64 // unanswered connections that a server may have
+	maxOwn            int64 // the same for its own clients, unless it has answered one after pollsSince
+	pollsSince        state.Time
 	now               state.Time // 0: no server is known to respond, so hanging ones are not skipped
 	maxConnects       int64      // pending connects allowed to a server that is not accepting
 	notAcceptingSince state.Time // a server with no accept after this time is not accepting
@@ -63,7 +68,7 @@ type hangFilter struct {
 }
 
 // noHangFilter accepts every server.
-var noHangFilter = hangFilter{maxUnanswered: math.MaxInt64, maxConnects: math.MaxInt64}
+var noHangFilter = hangFilter{maxUnanswered: math.MaxInt64, maxOwn: math.MaxInt64, maxConnects: math.MaxInt64}
 
 // hangFilterFor computes the filter from the servers available to a client; usually it is
 // noHangFilter. When unanswered connections hold half of conn_max, a server may have no more of
@@ -99,6 +104,7 @@ func (s *Service) hangFilterFor(cfg *serviceConfig, client netip.Addr, now state
 	}
 	if servers > 0 {
 		limits.maxUnanswered = sum / servers
+		limits.maxOwn, limits.pollsSince = 2*sum/(servers+1), now-longestPoll // twice the mean of the others
 	}
 	limits.spared = cfg.bestUnder(limits, client, now)
 	return limits
@@ -137,16 +143,17 @@ func (h hangFilter) accepts(v *Server) bool {
 		(h.now == 0 || !v.isHanging() || v.needsTrial(h.now))
 }
 
-// passes is h.accepts for one client, whose own server v may be. The bound on unanswered connections
-// applies to it in any case: a web server may answer the check while its application hangs. That on
-// connects applies unless a check would find v not accepting. So does the rest while v has never
-// responded, since nobody can tell then who has waited in vain.
+// passes is h.accepts for one client, whose own server v may be. A bound on unanswered connections
+// applies to it in any case: a web server may answer the check while its application hangs. It is wider
+// beside such a check, since a move costs a session and shortens no long poll. That on connects applies
+// unless a check would find v not accepting. So does the rest while v has never responded, since nobody
+// can tell then who has waited in vain.
 func (cfg *serviceConfig) passes(h hangFilter, sel *Selection, v *Server, client netip.Addr) bool {
 	if accepted := h.accepts(v); accepted || !sel.isAtHome() {
 		return accepted
 	}
 	if cfg.answersChecks(v) {
-		return v.unanswered.Load() <= h.maxUnanswered
+		return v.unanswered.Load() <= h.maxOwn || state.Time(v.overdueAt.Load()) > h.pollsSince
 	}
 	h.now = 0
 	return h.accepts(v) && v.lastByte.Load() != 0 && cfg.keepsClient(v, client)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"testing"
+	"time"
 
 	"pen/state"
 )
@@ -176,5 +177,21 @@ func TestAPassingCheckKeepsClientsUntilSlotsAreScarce(t *testing.T) {
 	w.AddUnanswered(v, int64(w.Spec().ConnMax/2-1))
 	w.visits("10.0.0.1", "A")
 	w.AddUnanswered(v, 1)
+	w.visits("10.0.0.1", "B")
+}
+
+func TestLongPollsMoveNoClientOffAServerThatPassesItsCheck(t *testing.T) {
+	w := newWorld(t, 1)
+	w.set(state.OptHealth, state.Text("http /health"))
+	v, half := w.holds("10.0.0.1", "A"), int64(w.Spec().ConnMax/2)
+	w.special(1)
+	w.AddUnanswered(v, half)
+	w.AddUnanswered(w.Server(1), half/2)
+	w.visits("10.0.0.1", "A")
+
+	w.AddUnanswered(w.Server(1), -half/2) // as after a deployment
+	w.RecordFirstByte(v, 25*time.Second, true, w.now)
+	w.visits("10.0.0.1", "A")
+	w.now += longestPoll
 	w.visits("10.0.0.1", "B")
 }
