@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pen/state"
 )
 
 // TestAClientOutwaitsARestart: what it has sent meanwhile arrives once, and so does its EOF.
@@ -48,5 +50,19 @@ func TestARequestIsDroppedWhenItsClientLeavesAPause(t *testing.T) {
 		}
 		c.Close()
 		records.ends(ClientLeft)
+	}
+}
+
+func TestARequestIsDroppedWhenItsClientLeavesDuringAConnectThatFails(t *testing.T) {
+	s := newWeb(t, Options{}, startServer(t, loopback, echo), silent(t)) // round robin begins at 1
+	s.set(state.OptTimeout, state.Int(1))
+	records := &seen{t: t}
+	s.SetHooks(Hooks{OnClose: records.visit})
+	c := s.dial()
+	io.WriteString(c, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\norder")
+	c.Close()
+	records.ends(ClientLeft)
+	if n := s.Servers("")[0].Sent; n != 0 {
+		t.Errorf("the other server got %d bytes, want none", n)
 	}
 }

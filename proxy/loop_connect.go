@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"syscall"
+	"time"
 
 	"pen/proxy/internal/backend"
 	"pen/proxy/internal/http2"
@@ -305,8 +306,7 @@ func (l *loop) connectFailed(c *conn, err error) {
 	l.wheel.remove(&l.conns, c)
 	l.closeServerHalf(c)
 	c.frontend.backend.Failed(c.server, err, l.stateTime)
-	c.server = nil
-	l.connectNext(c)
+	l.failOver(c)
 	// No requestAccept is needed: the next attempt counts against pending_max again, and if no
 	// server was left, pause or close has called it.
 }
@@ -322,8 +322,19 @@ func (l *loop) connectError(c *conn, err sock.Errno) {
 	l.wheel.remove(&l.conns, c)
 	l.closeServerHalf(c)
 	if !l.awaitOrGiveUp(c, cmp.Or(err, syscall.ECONNREFUSED)) {
-		l.connectNext(c)
+		l.failOver(c)
 	}
+}
+
+// failOver is connectNext after a failed connect. If that took long, an HTTP client that has closed has
+// given up, and its request would arrive after its newer ones. Otherwise it may have only half-closed.
+func (l *loop) failOver(c *conn) {
+	if c.server = nil; c.hasLeftItsRequest() && l.quietFor(c) >= time.Second {
+		c.phase = phasePaused // it has neither a server nor a connect
+		l.abandonWait(c)
+		return
+	}
+	l.connectNext(c)
 }
 
 // beginConnect continues with a client whose address is known. early is the data read from the
