@@ -52,6 +52,7 @@ type Stamp struct {
 	size    int64 // negative: there was none
 	changed time.Time
 	mode    fs.FileMode
+	file    fs.FileInfo // tells a replacement with the same size and time; may be nil
 }
 
 // Stamps returns how files look now. Those of a revision never change.
@@ -61,7 +62,7 @@ func Stamps(files ...string) (all []Stamp) {
 		if state.IsStored(name) {
 			st.size = 0
 		} else if info, err := os.Stat(name); err == nil {
-			st = Stamp{name, info.Size(), info.ModTime(), info.Mode()}
+			st = Stamp{name, info.Size(), info.ModTime(), info.Mode(), info}
 		}
 		all = append(all, st)
 	}
@@ -74,6 +75,7 @@ func (s Stamp) Missing() bool { return s.size < 0 }
 // Same reports whether nothing has changed.
 func Same(a, b []Stamp) bool {
 	return slices.EqualFunc(a, b, func(a, b Stamp) bool {
-		return a.name == b.name && a.size == b.size && a.mode == b.mode && a.changed.Equal(b.changed)
+		return a.name == b.name && a.size == b.size && a.mode == b.mode && a.changed.Equal(b.changed) &&
+			(a.file == nil || os.SameFile(a.file, b.file))
 	})
 }

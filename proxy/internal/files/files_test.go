@@ -1,6 +1,7 @@
 package files
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -48,5 +49,19 @@ func TestStampsDetectChanges(t *testing.T) {
 	}
 	if Same(first, Stamps(name)) {
 		t.Error("another time is no change")
+	}
+}
+
+func TestAReplacementWithTheSameSizeAndTimeIsAChange(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "file")
+	replace := func() []Stamp {
+		then := time.Unix(1e9, 0)
+		if err := errors.Join(os.WriteFile(name+".new", nil, 0o600), os.Chtimes(name+".new", then, then), os.Rename(name+".new", name)); err != nil {
+			t.Fatal(err)
+		}
+		return Stamps(name)
+	}
+	if first := replace(); !Same(first, Stamps(name)) || Same(first, replace()) {
+		t.Error("the stamps do not tell a file from its replacement")
 	}
 }
