@@ -72,6 +72,16 @@ var clientScenarios = []httpScenario{
 		s.client = s.newClient()
 		s.want(s.getAs(ann, "/head"), "200 /head ["+ann+", 127.0.0.1]")
 	}},
+	{name: "a CDN may not share what a restriction has admitted", run: func(s *httpRig) {
+		s.behindCDN()
+		s.addEntry("office", true, ann)
+		s.restrict("", state.Restriction{Path: "/head", Kind: state.RestrictACL, Value: "office"},
+			state.Restriction{Kind: state.RestrictRate, Value: "100/1"})
+		for range 2 {
+			s.want(s.header("/head", "X-Forwarded-For", ann).Get("Cache-Control"), "private")
+			s.want(s.header("/", "X-Forwarded-For", ann).Get("Cache-Control"), "")
+		}
+	}},
 	{name: "no cache may store a refusal or an error", run: func(s *httpRig) {
 		s.behindCDN()
 		for _, name := range []string{"cache-control", "Expires", "Cloudflare-CDN-Cache-Control", "Other"} {

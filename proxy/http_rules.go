@@ -46,6 +46,7 @@ type requestPlan struct {
 
 	overRate *destination // the verdict of limitRate; nil: within the rates
 	rated    bool         // there is such a verdict, and the request has not begun
+	private  bool         // a cache in front must not show the response to other clients
 	naming   naming
 	named    int32 // the server that the request's cookie names, or state.None
 }
@@ -60,6 +61,7 @@ func (x *httpExchange) Identify(peer netip.Addr, fields []byte) (client netip.Ad
 // Route decides about a request, and returns what the Exchange is to change in it.
 func (x *httpExchange) Route(head []byte) (_ http1.Edits, edited bool) {
 	p, a := &x.plan, x.from.arrival
+	p.private = false
 	p.destination, p.cookies = x.dispatch(head), nil
 	if a.stale && (a.mayBypass() || x.stream == nil && a.isOverdue()) {
 		p.destination = destination{cause: Misdirected, response: staleClient}
@@ -69,7 +71,7 @@ func (x *httpExchange) Route(head []byte) (_ http1.Edits, edited bool) {
 	if to != x.entry {
 		routed = to.httpRules.Load()
 	}
-	if entry == nil && routed == nil && p.strip == 0 && p.path == "" {
+	if entry == nil && routed == nil && p.strip == 0 && p.path == "" && !p.private {
 		return http1.Edits{}, false
 	}
 	entry, routed = cmp.Or(entry, &noHTTPRules), cmp.Or(routed, &noHTTPRules)
@@ -80,7 +82,7 @@ func (x *httpExchange) Route(head []byte) (_ http1.Edits, edited bool) {
 		p.named = int32(p.cookies.Server(head))
 	}
 	return http1.Edits{
-		Entry: entry.headers, Routed: routed.headers, Path: p.path, Strip: int(p.strip), SetsCookie: p.cookies != nil,
+		Entry: entry.headers, Routed: routed.headers, Path: p.path, Strip: int(p.strip), SetsCookie: p.cookies != nil, Private: p.private,
 		Timeout: cmp.Or(routed.timeout, entry.timeout), Port: x.localPort(), Subject: x.from.subject, Certificate: x.from.certificate,
 	}, true
 }

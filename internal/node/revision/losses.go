@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pen/internal/base/textfmt"
+	"pen/internal/health"
 	"pen/proxy"
 	"pen/state"
 )
@@ -31,6 +32,9 @@ func Losses(before, after *state.View) (warnings []string) {
 			now = after.Services[i]
 			warnings = append(warnings, fmt.Sprintf("service %s replaces service %s, and starts afresh: what commands have set ends, such as state maint, "+
 				"remembered clients are forgotten, and sticky cookies become invalid", now.Name, old.Name))
+			if slices.ContainsFunc(old.Servers, func(v state.Server) bool { return health.IsSecondPrimary(v.Down.Reason) }) {
+				warnings = append(warnings, fmt.Sprintf("service %s gives clients to the second primary that %s kept out: stop that server first", now.Name, old.Name))
+			}
 		}
 		if old.TLS != now.TLS || old.Files != now.Files {
 			warnings = slices.Concat(warnings, lostCertificates(old, now, after), lostRevocations(old, now))
@@ -56,6 +60,10 @@ func lostRestrictions(old, now *state.Service) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("service %s now reads its users from %s on each node, where penctl replace does not reach them; "+
 				"the revision's file was %s", now.Name, next.Value, r.Value))
 		}
+	}
+	if !old.HTTP.Heads && old.HasServers() && len(now.Restrictions) > 0 {
+		warnings = append(warnings, fmt.Sprintf("path and auth do not reach the connections that service %s has from before http: "+
+			"penctl service %[1]s connections lists them, and can close them", now.Name))
 	}
 	if len(lost) > 0 {
 		warnings = append(warnings, fmt.Sprintf("the change removes %s from service %s", textfmt.And(lost), now.Name))

@@ -30,6 +30,7 @@ type Edits struct {
 	Subject     string            // of that certificate, as in RFC 4514
 	Port        uint16            // to which the client has connected; 0: none
 	SetsCookie  bool              // the caller may pass a cookie to EditResponses
+	Private     bool              // no shared cache may store the response, even without a cookie
 
 	response bool                  // the response's head is held until it is complete, and edited
 	cookies  string                // see AddCookies
@@ -54,7 +55,7 @@ const maxHost = 254
 // editRequest completes e, and applies it to the head at out[begin:].
 func (h *Rewriter) editRequest(out []byte, begin int, e *Edits) ([]byte, Fault) {
 	head, rules, later := out[begin:], e.chain(false), e.chain(true)
-	e.response = e.SetsCookie || e.Timeout > 0 || !later.isEmpty()
+	e.response = e.SetsCookie || e.Private || e.Timeout > 0 || !later.isEmpty()
 	if rules.usesHost() || later.usesHost() {
 		if t := TargetOf(head); t.hasValidHost() && len(t.Host) <= maxHost {
 			e.host = unique.Make(string(t.Host))
@@ -245,7 +246,7 @@ func (x *Exchange) editResponse(out, head []byte, e *Edits, cookie string, last 
 	if out = append(out, line...); last {
 		out = append(out, "Connection: close\r\n"...)
 	}
-	rules, dropped, private := e.chain(true), false, cookie != "" || e.cookies != ""
+	rules, dropped, private := e.chain(true), false, e.Private || cookie != "" || e.cookies != ""
 	for line, fields = cutLine(e.withCookies(fields)); len(fields) > 0; line, fields = cutLine(fields) {
 		if line[0] != ' ' && line[0] != '\t' { // else it continues the field before
 			colon := bytes.IndexByte(line, ':')
@@ -277,7 +278,7 @@ func (x *Exchange) EditOwn(head string, unrouted *Edits) string {
 	if !x.begun || x.fault != FaultNone && !x.incomplete {
 		e = unrouted
 	}
-	if e == nil || e.chain(true).isEmpty() && e.cookies == "" {
+	if e == nil || e.chain(true).isEmpty() && e.cookies == "" && !e.Private {
 		return head
 	}
 	return string(x.editResponse(nil, []byte(head), e, "", false))
