@@ -24,7 +24,7 @@ type Finding struct {
 
 	Idle        bool `json:"-"` // it says that the line has no effect where it stands
 	AcrossRoute bool `json:"-"` // it says that a line acts, but not for clients that take a route
-	Guards      bool `json:"-"` // with either: the line refuses or encrypts
+	Guards      bool `json:"-"` // a line that refuses or encrypts misses clients, or a later one cancels it
 }
 
 // The severities. With an error pen does not start, but see Checker.Starting.

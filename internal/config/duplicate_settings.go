@@ -1,8 +1,12 @@
 package config
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"pen/state"
 )
@@ -18,44 +22,108 @@ type settingKey struct {
 type assignment struct {
 	Pos
 	text string
+	line *Statement
 }
 
-// duplicates warns about a setting that a file sets twice: the last line wins, and the cause is
-// usually a copied line. Setting one server in several lines is fine. So is overriding a setting of
-// another file across an include, except for servers and listeners.
+// duplicates reports a setting that a file sets twice: the last line wins, and the cause is usually a
+// copied line. Setting one server in several lines is fine, and so is overriding `defaults`.
 func (c *checks) duplicates(statements []Statement) {
-	first := map[settingKey]assignment{}
+	own, inherited := map[settingKey]assignment{}, map[settingKey]assignment{}
+	reported := map[Pos]bool{} // a line of `defaults` has a copy in each service
 	for i := range statements {
-		s := &statements[i]
-		if s.inherited || s.context != InFile || s.Keyword.Kind != KindReplicated && s.Keyword.Kind != KindLocal {
+		s, known := &statements[i], own
+		if s.context != InFile || s.Keyword.Kind != KindReplicated && s.Keyword.Kind != KindLocal {
 			continue
 		}
-		for at, now := range s.assignments(first) {
-			before, again := first[at]
-			first[at] = now
-			if !again || before.text == now.text || before.File != now.File && at.word != "server" && at.word != "listen" {
-				continue
+		if s.inherited {
+			known = inherited
+		}
+		for at, now := range s.assignments(known) {
+			before, again := known[at]
+			known[at] = now
+			if again && !reported[now.Pos] && c.duplicate(at, before, now) {
+				reported[now.Pos] = true
+				break // one finding per line is enough
 			}
-			what := at.word
-			if at.word == "server" {
-				what = fmt.Sprintf("server %d %s", at.slot, at.key)
-			}
-			where := fmt.Sprintf("line %d", before.Line)
-			if before.File != now.File {
-				where = before.Pos.String()
-			}
-			text := fmt.Sprintf("%s is set twice, and %q of %s does not count", what, before.text, where)
-			if at.key == "address" {
-				text += ": another server has another number"
-			} else if at.word == "listen" {
-				text += ": another listener is a service of its own, see `service`"
-			}
-			here := position{service: at.service, word: what + now.String()}
-			c.positions[here] = now.Pos
-			c.warnf(here, "%s", text)
-			break // one warning per line is enough
 		}
 	}
+}
+
+// duplicate adds a finding if now replaces before by mistake, and reports whether it did. Overriding
+// another file across an include is fine, except for servers, listeners and guards.
+func (c *checks) duplicate(at settingKey, before, now assignment) bool {
+	guards, sameFile := c.cancelsGuard(before.line, now.line), before.File == now.File
+	if !guards && (before.text == now.text || now.line.inherited || !sameFile && at.word != "server" && at.word != "listen") {
+		return false
+	}
+	what, where := at.word, fmt.Sprintf("line %d", before.Line)
+	if at.word == "server" {
+		what = fmt.Sprintf("server %d %s", at.slot, at.key)
+	} else if now.line.inherited {
+		what = "defaults: " + what
+	}
+	if !sameFile {
+		where = before.Pos.String()
+	}
+	text := fmt.Sprintf("%s is set twice, and %q of %s does not count", what, before.text, where)
+	switch {
+	case at.key == "address":
+		text += ": another server has another number"
+	case at.word == "listen":
+		text += ": another listener is a service of its own, see `service`"
+	case guards:
+		text += ": " + cmp.Or(waysToHaveBoth[at.word], "keep one")
+	}
+	c.findings = append(c.findings, Finding{
+		File: now.File, Line: now.Line, Column: now.Column, Severity: c.idleSeverity(guards), What: inService(at.service, text), Guards: guards,
+	})
+	return true
+}
+
+// waysToHaveBoth say how to get the effects of two lines of a guard.
+var waysToHaveBoth = map[string]string{
+	"client_acl":          "put the entries of both lists into one, with the deny entries first",
+	"proxy_in":            "put the entries of both lists into one",
+	"client_from":         "keep one header, and put all proxies into its list",
+	"request_rate":        "write the second limit as `path / request_rate N/SECONDS`",
+	"acme":                "write all names in one line",
+	"ssl_certificate":     "name all files in one line",
+	"ssl_key":             "put each key beside its certificate, such as a.key for a.crt",
+	"ssl_alpn":            "join both lists with a comma",
+	"ssl_ciphers":         "join both lists with a colon",
+	"ssl_ca_file":         "join both files into one",
+	"ssl_crl_file":        "join both files into one, in PEM",
+	"ssl_servers_ca_file": "join both files into one",
+}
+
+// cancelsGuard reports whether line before refuses or encrypts, and now replaces it by something else.
+// It compares their operations, since a relative path depends on its file.
+func (c *checks) cancelsGuard(before, now *Statement) bool {
+	if before.AsksValue() || now.AsksValue() {
+		return false
+	}
+	if before.Keyword.Name == "route" {
+		to := c.View.Service(now.Args[1].Text)
+		return to != nil && before.Args[1].Text != to.Name && c.restrictsMore(c.View.Service(before.Args[1].Text), to)
+	}
+	if !declarations[before.Keyword.Name].guards {
+		return false
+	}
+	old := c.setsOf(before)
+	asks := slices.ContainsFunc(old, func(set state.Set) bool { return set.Value != unsetSettings.Get(set.Option) }) ||
+		before.Keyword.Name == "client_acl" && c.hasEntries(before.Args[0].list()) // list 0 is the default, and may refuse too
+	return asks && !slices.Equal(old, c.setsOf(now))
+}
+
+// setsOf returns the options that the line of a guard sets. No guard resolves a name or needs the time.
+func (c *checks) setsOf(s *Statement) (all []state.Set) {
+	ops, _ := s.Ops(context.Background(), nil, c.View, time.Time{}) // the plan has reported an error
+	for _, op := range ops {
+		if set, ok := op.(state.Set); ok {
+			all = append(all, set)
+		}
+	}
+	return all
 }
 
 // assignments yields the settings that a statement assigns. Those that it removes are deleted from
@@ -73,11 +141,12 @@ func (s *Statement) assignments(known map[settingKey]assignment) func(func(setti
 		case name == "server":
 			slot := s.slotAmong(known)
 			for i := 1; slot != state.None && i+1 < len(s.Args); i += 2 {
-				if !yield(settingKey{s.Service, name, slot, s.Args[i].Text}, assignment{s.at(i), s.Args[i+1].Text}) {
+				if !yield(settingKey{s.Service, name, slot, s.Args[i].Text}, assignment{s.at(i), s.Args[i+1].Text, s}) {
 					return
 				}
 			}
-		case name == "acl", name == "service", name == "ssl_option", s.restricts(), s.Keyword.Repeatable && name != "route" && name != "discover":
+		case name == "acl", name == "service", s.restricts(), s.Keyword.Repeatable && name != "route" && name != "discover":
+		case name == "ssl_option" && s.Keyword.noEffect(s) != "":
 		default:
 			at := settingKey{word: name}
 			if name == "route" {
@@ -93,7 +162,7 @@ func (s *Statement) assignments(known map[settingKey]assignment) func(func(setti
 				delete(known, at)
 				return
 			}
-			yield(at, assignment{s.Pos, strings.Join(append([]string{name}, s.texts(0)...), " ")})
+			yield(at, assignment{s.Pos, strings.Join(append([]string{name}, s.texts(0)...), " "), s})
 		}
 	}
 }

@@ -79,7 +79,7 @@ func tellOfAddresses(ctx context.Context, before, after *state.View) {
 // warnOfIdleLines names the lines of a reloaded file that have no effect, or none on routed clients.
 func warnOfIdleLines(ctx context.Context, file *reload.Input) {
 	for _, f := range (config.Checker{}).Examine(file.Plan, file.Statements) {
-		if f.Idle || f.AcrossRoute {
+		if f.Guards || f.Idle || f.AcrossRoute {
 			notice.Warn(ctx, "%v", f.Err())
 		}
 	}

@@ -1,0 +1,55 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestALineThatCancelsAGuard(t *testing.T) {
+	const (
+		lists = "acl office permit 10.9.0.0/16; acl bad deny 10.6.0.0/16; "
+		site  = "service site; listen 443; http; ssl_certificate /a.pem; server a 10.0.0.1:80; "
+		other = "service other; listen 80; server a 10.0.0.1:80; "
+	)
+	for _, c := range []struct {
+		text, want string // want is part of the only finding
+		guards     bool
+	}{
+		{site + "client_acl office; client_acl bad", "does not count: put the entries of both lists into one, with the deny entries first", true},
+		{site + "ssl_certificate /b.pem", "does not count: name all files in one line", true},
+		{site + "ssl_servers verify; ssl_servers off", "does not count: keep one", true},
+		{site + "ssl_option no_tlsv1.2; ssl_option no_tlsv1.3", "ssl_option is set twice", true},
+		{site + "acl 0 deny 10.6.0.0/16; client_acl 0; client_acl office", "client_acl is set twice", true},
+		{site + "route */a closed; route */a other; route */b closed; " + other + "http; service closed; respond 403", "route */a is set twice", true},
+		{"defaults; client_acl office; client_acl bad; " + site + other, "defaults: client_acl is set twice", true},
+		{site + "client_acl office; include more.conf", "of pen.conf:8:1 does not count", true},
+
+		{site + "ssl_servers off; ssl_servers verify", "ssl_servers is set twice", false},
+		{site + "client_acl 0; client_acl office", "client_acl is set twice", false},
+		{site + "ssl_certificate /b/../a.pem", "ssl_certificate is set twice", false},
+		{site + "client_acl 0; include more.conf", "", false},
+		{site + "client_acl office; client_acl office", "", false},
+		{site + "no ssl_certificate; ssl_certificate /b.pem", "", false},
+		{site + "client_acl office; " + other + "client_acl bad", "", false},
+		{"defaults; client_acl office; " + site + "client_acl bad", "", false},
+		{"defaults; client_acl office; " + site + "defaults; client_acl bad; " + other, "", false},
+	} {
+		put(t, map[string]string{"more.conf": "client_acl bad\n"})
+		got, report := findingsOf(t, Checker{}, lists+c.text)
+		if len(got) != min(len(c.want), 1) || !report.OK() || c.want != "" && (!strings.Contains(got[0], c.want) || report[0].Guards != c.guards) {
+			t.Errorf("%s:\ngot  %q\nwant %q as a warning, of a guard: %t", c.text, got, c.want, c.guards)
+		}
+		if got, report := findingsOf(t, Checker{}, Edition+"; "+lists+c.text); report.OK() == c.guards {
+			t.Errorf("%s: with the edition got %q, want an error: %t", c.text, got, c.guards)
+		}
+		if got, report := findingsOf(t, Checker{Starting: true}, Edition+"; "+lists+c.text); !report.OK() {
+			t.Errorf("%s: a start is refused: %q", c.text, got)
+		}
+	}
+}
+
+func TestAnOptionAndALineAreNoDuplicates(t *testing.T) {
+	if got := checked(t, Edition+"\n"+goodConf+"ssl_certificate /a.pem\n", "-E", "/b.pem"); !got.OK() {
+		t.Errorf("got %v, want no error", got)
+	}
+}
