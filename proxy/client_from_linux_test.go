@@ -119,6 +119,20 @@ var clientScenarios = []httpScenario{
 		s.text(state.OptClientFrom, "X-Forwarded-For 1")
 		s.want(get("https")[:3], map[string]string{plain: "301", secure: "200"}[ofPeer])
 	}},
+	{name: "client_from: a service that only redirects has nothing for a peer's HTTPS", run: func(s *httpRig) {
+		s.behindCDN()
+		s.set(state.OptForwarded, state.Int(int(state.ForwardedTrusted)))
+		s.client = s.newClient()
+		s.route("*/plain", "plain")
+		s.apply(state.Set{Service: "plain", Option: state.OptRedirect, Value: state.Int(443)})
+		get := func(proto string) string {
+			return s.do("GET", "/plain", nil, "X-Forwarded-For", ann, "X-Forwarded-Proto", proto)[:3]
+		}
+		s.want(get("http"), "301")
+		if get("") == "301" { // the peer has no TLS
+			s.want(get("https"), "404")
+		}
+	}},
 	{name: "client_from: a list's default gives no trust", run: func(s *httpRig) {
 		s.addEntry("open", false, "6.6.6.6")
 		for _, list := range []string{"open", "1", "unknown"} {

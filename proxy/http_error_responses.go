@@ -17,6 +17,8 @@ var (
 	overLimit   = http1.TextResponse(http.StatusTooManyRequests, "too many connections from your address")
 	serversBusy = http1.TextResponse(http.StatusServiceUnavailable, "all servers are busy")
 	serversAway = http1.TextResponse(http.StatusServiceUnavailable, "no server is available")
+
+	onlyRedirects = http1.TextResponse(http.StatusNotFound, "this port only redirects to HTTPS: the proxy in front has to connect with TLS")
 )
 
 // refusalResponse returns the response for a client that gets no server of f.

@@ -155,12 +155,21 @@ func (f *frontend) dispatch(from requester, head []byte) destination {
 			return destination{answerer: to, cause: Redirected, response: redirect}
 		}
 		return badTarget(errNoHost)
+	case settings.RedirectPort != 0 && from.secure && !f.settings.Load().TLS.Enabled() && to.lacksServersFor(from.addr):
+		// Only a trusted peer's header says HTTPS. A redirect would loop, and a 503 would report an outage.
+		return destination{cause: NoRoute, response: onlyRedirects}
 	case settings.AnswersAll() && to.backend.Permits(to.backend.Spec().ClientACL, from.addr):
 		d := to.fixedAnswer(f, settings, &target, strip)
 		d.path, d.strip = path, int32(strip) // for the restrictions
 		return d
 	}
 	return destination{service: to, path: path, strip: int32(strip)}
+}
+
+// lacksServersFor reports whether f admits a client, and has no server of any kind for it.
+func (f *frontend) lacksServersFor(client netip.Addr) bool {
+	sv := f.backend.Spec()
+	return !sv.HasServers() && sv.Emergency == nil && f.backend.Permits(sv.ClientACL, client)
 }
 
 // fragmentMisleads reports whether a request that goes to service to would not if its fragment were
