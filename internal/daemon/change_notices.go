@@ -77,10 +77,13 @@ func tellOfAddresses(ctx context.Context, before, after *state.View) {
 }
 
 // warnOfIdleLines names the lines of a reloaded file that have no effect, or none on routed clients.
+// Only guards get a warning: a sound file may have the others, such as a spare service.
 func warnOfIdleLines(ctx context.Context, file *reload.Input) {
 	for _, f := range (config.Checker{}).Examine(file.Plan, file.Statements) {
-		if f.Guards || f.Idle || f.AcrossRoute {
+		if f.Guards {
 			notice.Warn(ctx, "%v", f.Err())
+		} else if f.Idle || f.AcrossRoute {
+			notice.Advise(ctx, "%v", f.Err())
 		}
 	}
 }

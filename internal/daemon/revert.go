@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/internal/node/dns"
 	"pen/internal/node/reload"
@@ -27,6 +28,11 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check,
 		return nil, err
 	}
 	changes := config.Differences(now, want)
+	if len(changes) > 0 { // the file may be one that a reload has refused
+		for _, f := range d.examineFiles().Misplaced {
+			notice.Warn(ctx, "%v", f.Err())
+		}
+	}
 	if len(changes) == 0 || check {
 		return changes, nil
 	}

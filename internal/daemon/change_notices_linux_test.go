@@ -1,0 +1,51 @@
+package daemon
+
+import (
+	"strings"
+	"testing"
+
+	"pen/internal/base/notice"
+	"pen/internal/config"
+)
+
+func TestNoticesAboutLinesWithoutEffect(t *testing.T) {
+	inWorld(t, single, false, func(w *world) {
+		const twoLists = "acl office permit 10.9.0.0/16 / acl bad deny 10.6.0.0/16 / client_acl office / client_acl bad"
+		d := w.nodes[0].daemon
+		ctx, list := notice.Collect(w.t.Context())
+		want := func(err error, text string, standing bool) {
+			w.t.Helper()
+			got := list.Take()
+			if err != nil || len(got) == 0 {
+				w.t.Fatalf("got %v and the notices %v, want %q", err, got, text)
+			}
+			for _, n := range got {
+				if !strings.Contains(n.Text, text) || n.Standing != standing {
+					w.t.Errorf("got %+v, want %q, only for a terminal: %t", n, text, standing)
+				}
+			}
+		}
+
+		w.writeFile("acl office permit 10.9.0.0/16 / service green / server a 127.0.0.1:2 / client_acl office")
+		_, err := d.Reload(ctx, "test", false)
+		want(err, "has no effect without listen or a route", true)
+
+		w.writeFile()
+		w.works("reload")
+		w.writeFile(twoLists)
+		_, err = d.Reload(ctx, "test", false)
+		want(err, "client_acl is set twice", false)
+
+		w.writeFile(twoLists, "timeout 7")
+		statements, err := config.ParseFile(w.file(0))
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		plan, err := d.file.planner(nil).Plan(ctx, statements)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		_, err = d.Revert(ctx, "test", plan.View, false, false)
+		want(err, "client_acl is set twice", false)
+	})
+}
