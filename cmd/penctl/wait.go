@@ -15,6 +15,7 @@ import (
 
 	"pen/internal/admin/facts"
 	"pen/internal/base/wait"
+	"pen/internal/config"
 	"pen/state"
 )
 
@@ -66,8 +67,8 @@ func (r *request) cutWaitArgs() error {
 	if len(about) < subject+2 || words[n-2] != "wait" {
 		return nil
 	}
-	seconds, err := strconv.ParseUint(words[n-1], 10, 31)
-	if err != nil || seconds == 0 {
+	seconds, ok := config.ParseSeconds(words[n-1])
+	if !ok {
 		return fmt.Errorf("wait %s: expected a number of seconds", words[n-1])
 	}
 	r.words = words[:n-2]

@@ -11,6 +11,10 @@ import (
 func (r *parser) convertUnit(what string, a Arg, v *Value) bool {
 	unit, units := time.Second, "seconds"
 	switch {
+	case a.Name == "N/SECONDS":
+		plain := rateInSeconds(v.Text)
+		v.Text, r.newForm = plain, r.newForm || plain != v.Text
+		return true
 	case a.Name == "MINUTES":
 		unit, units = time.Minute, "minutes"
 	case a.Type == TypePreempt:
@@ -38,12 +42,34 @@ func (r *parser) convertUnit(what string, a Arg, v *Value) bool {
 	return false
 }
 
-// durationWithUnit parses times such as 500ms, 1h30m, 5min and 2d. It returns 0 for anything else.
+// rateInSeconds returns 100/60 for 100/1m, and any other text unchanged.
+func rateInSeconds(text string) string {
+	count, period, _ := strings.Cut(text, "/")
+	if n, ok := ParseSeconds(period); ok && !isNumber(period) {
+		return count + "/" + strconv.Itoa(n)
+	}
+	return text
+}
+
+// ParseSeconds parses a positive time in whole seconds, with or without a unit.
+func ParseSeconds(text string) (n int, ok bool) {
+	if d := durationWithUnit(text); d > 0 && d%time.Second == 0 {
+		text = strconv.FormatInt(int64(d/time.Second), 10)
+	}
+	n, ok = strictInt(text)
+	return n, ok && n > 0
+}
+
+// durationWithUnit parses times such as 500ms, 1h30m, 5min and 1d12h. It returns 0 for anything else.
 func durationWithUnit(text string) time.Duration {
 	text = strings.ToLower(text)
 	number := strings.TrimRight(text, "mind")
 	if n, ok := strictInt(number); ok {
 		text = strconv.FormatInt(int64(n)*int64(durationSuffixes[text[len(number):]]), 10) + "s"
+	} else if days, rest, found := strings.Cut(text, "d"); found && isNumber(days) && rest != "" && isNumber(rest[:1]) {
+		if n, ok := strictInt(days); ok {
+			text = strconv.FormatInt(int64(n)*24, 10) + "h" + rest
+		}
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil {

@@ -96,6 +96,9 @@ func (s *Statement) restriction() (r state.Restriction, err error) {
 	}
 	switch n := len(words); {
 	case r.Kind == state.RestrictDeny && n == 0, r.Kind == state.RestrictACL && n == 1, r.Kind == state.RestrictRate && n > 0:
+		if r.Kind == state.RestrictRate {
+			words[0] = rateInSeconds(words[0])
+		}
 		r.Value = strings.Join(words, " ")
 	case r.IsAuth() && n == 2 && words[0] == "basic":
 		if r.Value = words[1]; s.context != InControl || !state.IsStored(r.Value) { // as `auth` prints it
