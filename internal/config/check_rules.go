@@ -98,6 +98,7 @@ func (c *checks) run(statements []Statement) {
 		c.errorf(position{}, "%s", what)
 	}
 	c.storedConfig(statements)
+	c.includedEdition(statements)
 	faults := c.faultsIn(FaultyCluster, c.cluster)
 	c.listeners()
 	c.services()

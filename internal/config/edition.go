@@ -57,13 +57,26 @@ func FirstNewForm(statements []Statement) *Statement {
 	return nil
 }
 
+const editionBelongsOnTop = "edition applies to all services: put it at the top of the main file"
+
 // placeEdition refuses an edition below a service: it would seem to be about that service, or let an
 // included file change the meaning of the others. Such a file may repeat it.
 func (f *fileParser) placeEdition(s *Statement) {
 	if !f.hasEdition && (f.defaults.open || len(f.defaults.begun) > 0) {
-		f.addError(&Error{Pos: s.Pos, What: "edition applies to all services: put it at the top of the main file"})
+		f.addError(&Error{Pos: s.Pos, What: editionBelongsOnTop})
+	} else {
+		s.included = len(f.including) > 1
 	}
 	f.hasEdition = true
+}
+
+// includedEdition reports an edition that only an included file has, since it changes the others too.
+func (c *checks) includedEdition(statements []Statement) {
+	if s := editionOf(statements); s != nil && s.included {
+		at := position{word: s.Keyword.Name}
+		c.positions[at] = s.Pos
+		c.add(c.idleSeverity(true), at, editionBelongsOnTop)
+	}
 }
 
 // applyEdition adds to a plan what the edition of its statements implies.

@@ -107,9 +107,24 @@ func TestWhereTheEditionStands(t *testing.T) {
 	}
 }
 
+func TestAnIncludedFileOnlyRepeatsTheEdition(t *testing.T) {
+	put(t, map[string]string{"more.conf": Edition + "\n"})
+	const main = "include more.conf; listen 80; server a 10.0.0.1:80"
+	if got, report := findingsOf(t, Checker{}, main); report.OK() || !strings.Contains(got[0], "top of the main file") {
+		t.Errorf("got %q, want an error", got)
+	}
+	if got, report := findingsOf(t, Checker{Starting: true}, main); !report.OK() || len(got) != 1 {
+		t.Errorf("at a start: got %q, want a warning", got)
+	}
+	if got, _ := findingsOf(t, Checker{}, Edition+"; "+main); got != nil {
+		t.Errorf("got %q for a repetition", got)
+	}
+}
+
 func TestFormsThatOlderVersionsCannotRead(t *testing.T) {
 	for line, want := range map[string]bool{
 		Edition: true, "timeout 5m": true, "listen [::]:80": true, "server 0 blacklist 1h": true, "timeout 5s": false, "server a [::1]:80": false,
+		"client_rate 1/5s": true, "client_rate 1/5": false,
 	} {
 		if got := FirstNewForm(read(t, line+"\ntimeout 5\n")); (got != nil) != want || want && got.Text != line {
 			t.Errorf("%s: got %+v, want it named: %t", line, got, want)

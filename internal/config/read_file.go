@@ -307,7 +307,7 @@ func (f *fileParser) parseLine(line, name string) {
 		f.statements = append(f.statements[:before], f.defaults.unused()...)
 		f.defaults.begin(s)
 	case s.isEdition():
-		f.placeEdition(&s)
+		f.placeEdition(&f.statements[before])
 	case s.Keyword.Name == "service" && !s.No:
 		f.statements = append(f.statements, f.defaults.beginService(s.Service)...)
 	case f.defaults.open:
