@@ -70,7 +70,7 @@ func (c *checks) duplicate(at settingKey, before, now assignment) bool {
 	case at.key == "address":
 		text += ": another server has another number"
 	case at.word == "listen":
-		text += ": another listener is a service of its own, see `service`"
+		text += ": " + howToListenTwice(before.line, now.line)
 	case guards:
 		text += ": " + cmp.Or(waysToHaveBoth[at.word], "keep one")
 	}
@@ -78,6 +78,16 @@ func (c *checks) duplicate(at settingKey, before, now assignment) bool {
 		File: now.File, Line: now.Line, Column: now.Column, Severity: c.idleSeverity(guards), What: inService(at.service, text), Guards: guards,
 	})
 	return true
+}
+
+// howToListenTwice returns the remedy for two listen lines of a service.
+func howToListenTwice(one, other *Statement) string {
+	a, errA := parseListen(strings.Join(one.texts(0), ""))
+	b, errB := parseListen(strings.Join(other.texts(0), ""))
+	if errA == nil && errB == nil && a.port == b.port && (a.host == "::") != (b.host == "::") {
+		return fmt.Sprintf("[::] covers IPv4 too, so keep only `listen [::]:%d`", a.port)
+	}
+	return "another listener is a service of its own, see `service`"
 }
 
 // waysToHaveBoth say how to get the effects of two lines of a guard.

@@ -53,3 +53,18 @@ func TestAnOptionAndALineAreNoDuplicates(t *testing.T) {
 		t.Errorf("got %v, want no error", got)
 	}
 }
+
+func TestListeningOnBothFamilies(t *testing.T) {
+	const server = "; server a 10.0.0.1:80"
+	for text, want := range map[string]string{
+		"listen 443; listen [::]:443":                        "does not count: [::] covers IPv4 too, so keep only `listen [::]:443`",
+		"listen [::]:443; listen 443":                        "does not count: [::] covers IPv4 too, so keep only `listen [::]:443`",
+		"listen 80; listen [::]:443":                         "see `service`",
+		"listen 443" + server + "; service b; listen :::443": "is already used by service default; [::] covers IPv4 too, so one service is enough",
+		"listen 443" + server + "; service b; listen 443":    "is already used by service default",
+	} {
+		if got, _ := findingsOf(t, Checker{}, text+server); len(got) != 1 || !strings.HasSuffix(got[0], want) {
+			t.Errorf("%s:\ngot  %q\nwant %q", text, got, want)
+		}
+	}
+}

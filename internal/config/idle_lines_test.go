@@ -195,3 +195,18 @@ func TestRequirementsNeedNoStatements(t *testing.T) {
 		t.Errorf("got %v", r)
 	}
 }
+
+func TestASiteFileNeedsNoLinesOfTheNode(t *testing.T) {
+	const text = goodConf + "http\nhttp_log\nserve_standby\n"
+	if got := checked(t, text); len(got) != 2 || !strings.Contains(got[0].What, "that line belongs in pen.conf") {
+		t.Errorf("pen.conf: got %v, want two warnings", got)
+	}
+	put(t, map[string]string{"site.conf": text})
+	line, err := ParseArgs([]string{"-F", "site.conf"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := (Checker{}).Check(t.Context(), line); len(got) > 0 {
+		t.Errorf("site.conf: got %v", got)
+	}
+}

@@ -128,14 +128,19 @@ func with(what string, has func(*setting) bool) need {
 	return fails("has no effect without "+what, func(s *setting) bool { return !has(s) })
 }
 
+// ofNode builds the need for a setting of the node. The check of a site's file cannot see those.
+func ofNode(what string, has func(*Local) bool) need {
+	return with(what, func(s *setting) bool { return has(&s.all.Local) || IsSiteFile(s.all.Local.File) })
+}
+
 var (
-	withHolder = with("a vip: no node stands by", func(s *setting) bool { return s.all.Local.HasHolder() })
+	withHolder = ofNode("a vip: no node stands by", (*Local).HasHolder)
 
 	withOwnHTTP       = with("http", func(s *setting) bool { return s.HTTP.Heads })
 	withHTTP          = with("http", hasHTTP)
 	withHTTPForCookie = with("http", func(s *setting) bool { return s.HTTP.Cookie == "" || hasHTTP(s) })
 	withCookie        = with("cookie", func(s *setting) bool { return s.HTTP.Cookie != "" })
-	withAccessLog     = with("access_log", func(s *setting) bool { return s.all.Local.AccessLog != "" })
+	withAccessLog     = ofNode("access_log; with stored_config, that line belongs in pen.conf", func(l *Local) bool { return l.AccessLog != "" })
 
 	withTLS                = with("ssl_certificate", func(s *setting) bool { return s.TLS.Enabled() })
 	withTLSOrHTTP          = with("ssl_certificate", func(s *setting) bool { return s.TLS.Enabled() || s.HTTP.Heads })

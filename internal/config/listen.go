@@ -132,7 +132,11 @@ func (c *checks) listeners() {
 				continue // 0 is a path, or all ports
 			}
 			if s.Protocol == other.Protocol && c.listenersConflict(s.Listen, other.Listen) || c.overlap(s, other) {
-				c.errorf(at, "%s is already used by service %s", s.Listen.Text, other.Name)
+				remedy, all := "", netip.IPv6Unspecified()
+				if c.mentions(at) && (s.Listen.Addr.Addr() == all) != (other.Listen.Addr.Addr() == all) { // not in a command's reply, which is released
+					remedy = "; [::] covers IPv4 too, so one service is enough"
+				}
+				c.errorf(at, "%s is already used by service %s%s", s.Listen.Text, other.Name, remedy)
 			}
 		}
 		if s.Protocol == state.UDP && s.Listen.Path() != "" {
