@@ -32,6 +32,31 @@ func (v *View) DeniesFamily(l List, zero netip.Addr) bool {
 	return !list.PermitsByDefault()
 }
 
+// IdleDenial returns a deny entry that never matches, and the earlier permit entry that has all of its
+// addresses. It gives up on a long list with many entries of both kinds.
+func (l *ACL) IdleDenial() (deny, permit ACLEntry, found bool) {
+	const maxComparisons = 1_000_000
+	var permits []int
+	compared := 0
+	for i, e := range l.entries() {
+		if e.Permit {
+			permits = append(permits, i)
+			continue
+		}
+		if compared += len(permits); compared > maxComparisons {
+			break
+		}
+		at := slices.IndexFunc(permits, func(p int) bool { return e.within(l.Entries[p]) })
+		if at < 0 || e.Addr == Nobody {
+			continue
+		}
+		if compared += permits[at]; !slices.ContainsFunc(l.Entries[:permits[at]], e.within) { // else it only repeats a denial
+			return e, l.Entries[permits[at]], true
+		}
+	}
+	return deny, permit, false
+}
+
 // within reports whether outer matches every address that e matches.
 func (e ACLEntry) within(outer ACLEntry) bool {
 	if e.Country != "" {

@@ -230,6 +230,7 @@ func (c *checks) lists() {
 		c.list(position{s.Name, "client_acl", 0}, "client_acl", s.ClientACL)
 	}
 	c.list(position{"", "control_acl", 0}, "control_acl", c.View.Global.ControlACL)
+	c.openLists()
 	for i := range c.View.ACL {
 		c.entries(state.Numbered(i), c.View.ACL[i].Entries)
 	}

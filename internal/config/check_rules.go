@@ -111,6 +111,7 @@ func (c *checks) run(statements []Statement) {
 	c.addIdle(idle)
 	c.duplicates(statements)
 	c.replacedRestrictions(statements)
+	c.unroutedRestrictions(statements)
 	c.cutValues(statements)
 	for _, s := range statements {
 		if s.Keyword.noEffect != nil && !s.quiet {
@@ -179,6 +180,7 @@ func (c *checks) services() {
 		c.restrictions(s)
 		c.routes(s)
 		c.closedRoutes(s)
+		c.routesWithoutNames(s)
 		c.skippedRoutes(s)
 		c.missedTargets(s)
 		c.overriddenHeaders(s)

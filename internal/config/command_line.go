@@ -150,8 +150,10 @@ func (a *arguments) fail(option, what, want string) {
 func (a *arguments) positionals() {
 	words := a.words
 	if len(words) > 0 && !a.listens() {
-		a.Listen = words[0]
-		a.positional = append(a.positional, a.newStatement("listen", false, Value{Text: words[0]}))
+		if a.Listen = words[0]; a.Init { // it writes a file, which may have brackets
+			a.Listen = withoutBrackets(a.Listen)
+		}
+		a.positional = append(a.positional, a.newStatement("listen", false, Value{Text: a.Listen}))
 		words = words[1:]
 	}
 	for i, w := range words {

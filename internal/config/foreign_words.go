@@ -66,7 +66,7 @@ var foreignWords = map[string]string{
 	"ssl_protocols":         "TLS 1.2 and 1.3 are on; see `ssl_option`",
 	"return":                "write `respond STATUS` or `redirect to URL`",
 	"allow":                 "write `acl LIST permit ADDRESS` and `client_acl LIST`",
-	"deny":                  "write `acl LIST deny ADDRESS` and `client_acl LIST`",
+	"deny":                  "write `acl LIST deny ADDRESS` and `client_acl LIST`; a list that ends with a permit denies all others",
 	"auth_basic":            "write `auth basic FILE`",
 	"auth_basic_user_file":  "write `auth basic FILE`",
 	"auth_request":          "write `auth forward SERVICE URI`",

@@ -393,6 +393,11 @@ func (c *checks) idleSeverity(guards bool) string {
 	return SeverityWarning
 }
 
+// addIdleGuard reports a line that is meant to refuse clients, and does not.
+func (c *checks) addIdleGuard(at Pos, what string) {
+	c.findings = append(c.findings, Finding{File: at.File, Line: at.Line, Column: at.Column, Severity: c.idleSeverity(true), What: what, Guards: true})
+}
+
 // addIdle adds the findings of idleLines, except for lines that have an error already.
 func (c *checks) addIdle(idle Report) {
 	wrong := map[Pos]bool{}

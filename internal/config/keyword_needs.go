@@ -44,7 +44,7 @@ var declarations = byKeyword(map[string]declaration{
 	"respond":                     {side: atClients, requires: []need{fails("needs http", lacksRequests)}},
 	"header":                      {side: atClients, requires: []need{fails("needs http", lacksRequests)}},
 	"redirect":                    {side: atClients, requires: []need{fails("needs http", redirectLacksRequests)}},
-	"auth path":                   {side: atClients, guards: true}, // each line has its own needs, see checks.restrictions
+	"auth path":                   {side: atClients, guards: true, needs: []need{withASite}}, // each line also has its own, see checks.restrictions
 	"maintenance": {
 		side: atClients, guards: true,
 		requires: []need{fails("needs http; without it, set the servers to state maint", lacksRequests)},

@@ -138,6 +138,34 @@ func (c *checks) restrictions(service *state.Service) {
 	}
 }
 
+// withASite is not met by a service that only sends its clients to HTTPS, which no restriction covers.
+func withASite(s *setting) string {
+	if s.HTTP.RedirectPort != 0 && len(s.Routes) == 0 && !s.HasServers() {
+		return "has no effect on redirect https: it belongs in the service that has the site"
+	}
+	return ""
+}
+
+// unroutedRestrictions warns of a service's own line for a path that none of its routes brings there.
+func (c *checks) unroutedRestrictions(statements []Statement) {
+	for i := range statements {
+		line := &statements[i]
+		s := c.View.Service(line.Service)
+		if !line.restricts() || line.No || line.inherited || line.generated || s == nil || s.Listen.Text != "" || len(c.entriesOf[s.Name]) == 0 {
+			continue
+		}
+		r, _ := line.restriction() // the parser has checked it
+		path := strings.ToLower(state.ParsePath(r.Path).Prefix)
+		mayLead := func(route parsedRoute) bool {
+			prefix := strings.ToLower(route.path.Prefix)
+			return route.To == s.Name && (route.Strip || strings.HasPrefix(path, prefix) || strings.HasPrefix(prefix, path))
+		}
+		if !slices.ContainsFunc(c.entriesOf[s.Name], func(from *state.Service) bool { return slices.ContainsFunc(parseRoutes(from), mayLead) }) {
+			c.addIdleGuard(line.Pos, inService(s.Name, r.Subject()+" has no effect, since no route brings that path here"+belongsIn(c.entriesOf[s.Name])))
+		}
+	}
+}
+
 // isAsked reports whether an `auth forward` names the service.
 func (s *setting) isAsked() bool {
 	return slices.ContainsFunc(s.all.View.Services, func(other *state.Service) bool {

@@ -28,6 +28,21 @@ func parseRoutes(s *state.Service) (all []parsedRoute) {
 // refusesAll reports whether a service answers every request with an error.
 func refusesAll(s *state.Service) bool { return s.HTTP.Respond >= http.StatusBadRequest }
 
+// closesAllPaths reports whether a restriction of the whole service refuses some clients.
+func closesAllPaths(s *state.Service) bool {
+	return slices.ContainsFunc(s.Restrictions, func(r state.Restriction) bool { return r.Path == "" && r.Kind != state.RestrictRate })
+}
+
+// routesWithoutNames warns of routes that wait for a TLS hello at the port of plain HTTP.
+func (c *checks) routesWithoutNames(s *state.Service) {
+	if s.Listen.Addr.Port() != 80 || s.HTTP.Heads || s.TLS.Enabled() {
+		return
+	}
+	if patterns := s.Routes.Patterns(); slices.ContainsFunc(patterns, func(p string) bool { return p != "*" }) {
+		c.warnf(position{s.Name, "listen", 0}, "routes match only the name in a TLS hello, and clients of this port usually send none: add `http`")
+	}
+}
+
 // closedRoutes warns about each closed name or path that another route opens. It names the first
 // such route.
 func (c *checks) closedRoutes(s *state.Service) {
@@ -36,7 +51,7 @@ func (c *checks) closedRoutes(s *state.Service) {
 	for _, r := range all {
 		switch to := c.View.Service(r.To); {
 		case to == nil:
-		case refusesAll(to), to.ClientACL != s.ClientACL && c.hasEntries(to.ClientACL):
+		case refusesAll(to), to != s && closesAllPaths(to), to.ClientACL != s.ClientACL && c.hasEntries(to.ClientACL):
 			if r.pattern != r.name {
 				closed = append(closed, r)
 			} else if strings.Contains(r.name, "*") {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"pen/cluster"
@@ -104,6 +105,9 @@ func (d *daemon) reviseAt(ctx context.Context, now reload.State, by string, r re
 	changes, number := config.Differences(now.View, after), after.Revision().Number
 	switch {
 	case len(files) == 0:
+		if len(changes) > 0 { // the edition depends on the node's own file
+			notice.Warn(ctx, "the text is the same, but its settings change: %s", strings.Join(commands.ChangeLines(changes, commands.MaxLoggedChanges), "; "))
+		}
 		return []string{fmt.Sprint("no difference: revision ", number)}, nil
 	case check:
 		commands.AddNote(ctx, "nothing was done")

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/state"
 )
@@ -44,7 +45,8 @@ func (h *Handler) accessList(ctx context.Context, r request) error {
 
 // warnOfLists adds a warning to the reply for each access list with which a command has locked
 // everybody out, or whose verdict on unlisted clients it has reversed by removing an entry.
-func warnOfLists(r request, before, after *state.View) {
+// An added entry that opens a list gets a notice.
+func warnOfLists(ctx context.Context, r request, before, after *state.View) {
 	edits := r.name() == "acl" && !r.No && !r.AsksValue() && !r.AsksHits()
 	selects := (r.name() == "client_acl" || r.name() == "control_acl") && !r.AsksValue()
 	if readsFile := r.canBeForced() && r.Keyword.Kind == config.KindRead; !edits && !selects && !readsFile {
@@ -59,7 +61,12 @@ func warnOfLists(r request, before, after *state.View) {
 		switch {
 		case who != "" && (edits || selects || who != lockedOut(before, l) || !slices.Contains(usedBefore, l)):
 			fmt.Fprintf(r.w, "warning: access list %v now denies %s\n", l, who)
-		case !r.RemovesEntry(), was == nil, is == nil, was.PermitsByDefault() == is.PermitsByDefault():
+		case was == nil, is == nil, was.PermitsByDefault() == is.PermitsByDefault():
+		case !r.RemovesEntry():
+			if edits && is.PermitsByDefault() {
+				notice.Warn(ctx, "access list %v now permits every client that no entry matches, because its last entry denies; "+
+					"to undo that, run penctl acl %[1]v remove %s", l, config.EntryText(is.Entries[len(is.Entries)-1]))
+			}
 		case is.PermitsByDefault():
 			fmt.Fprintf(r.w, "warning: access list %v now permits every client that no entry matches, because its last entry denies\n", l)
 		default:

@@ -307,7 +307,7 @@ func (h *Handler) Handle(ctx context.Context, from control.Peer, line string, w 
 	if err == nil {
 		before := h.State.View()
 		if err = h.executeWithNotes(ctx, r); err == nil {
-			warnOfLists(r, before, h.State.View())
+			warnOfLists(ctx, r, before, h.State.View())
 		}
 	}
 	if err == nil && from.Name != "" && h.levelFor(r) > control.Read {

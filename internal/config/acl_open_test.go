@@ -1,0 +1,50 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// wantReport checks that a text has one finding with these words, or none for "", and whether it is an error.
+func wantReport(t *testing.T, text, want string, refused bool) {
+	t.Helper()
+	statements := read(t, strings.ReplaceAll(text, ", ", "\n")+"\n")
+	report := (Checker{}).Examine(plan(t, statements), statements)
+	if len(report) != min(len(want), 1) || !strings.Contains(fmt.Sprint(report), want) || report.OK() == refused {
+		t.Errorf("%s:\ngot %v, want %q, refused: %t", text, report, want, refused)
+	}
+}
+
+func TestADenyThatOpensAListIsReported(t *testing.T) {
+	const office = "acl o permit 192.0.2.0/24, "
+	for _, c := range []struct{ list, listen, want string }{
+		{office + "acl o deny 192.0.2.7", "80", "never matches, and as the last entry it admits all unlisted clients"},
+		{office + "acl o deny 192.0.2.7, acl o permit 10.0.0.1", "80", "never matches: put it above"},
+		{office + "acl o deny 0.0.0.0/0", "[::]:80", "admits all unlisted IPv6 clients"},
+		{office + "acl o deny ::/0", "80", "admits all unlisted IPv4 clients"},
+		{office + "acl o deny 0.0.0.0/0", "80", ""},
+		{office + "acl o deny ::/0, acl o deny 0.0.0.0/0", "[::]:80", ""},
+		{office + "acl o deny 192.0.0.0/8", "[::]:80", ""},
+		{"acl o deny 192.0.2.7, " + office + "acl o permit 10.0.0.1", "80", ""},
+	} {
+		for _, use := range []string{"client_acl o", "path /admin client_acl o"} {
+			text := c.list + ", listen " + c.listen + ", http, server a 10.0.0.1:80, " + use
+			wantReport(t, text, c.want, false)
+			wantReport(t, Edition+", "+text, c.want, c.want != "")
+		}
+	}
+}
+
+func TestALineThatProtectsNothingIsReported(t *testing.T) {
+	const site = "service site, listen 443, http, server a 10.0.0.1:80, "
+	const plain, sso = "service plain, listen 80, http, redirect https, ", "service sso, server a 10.0.0.2:80, "
+	wantReport(t, site+plain+"auth basic /users", "no effect on redirect https", true)
+	wantReport(t, "defaults, auth basic /users, "+site+plain, "", false)
+	wantReport(t, Edition+", "+site+"route */oauth2 sso, "+sso+"path /admin deny", "no route brings that path here", true)
+	wantReport(t, site+"route */oauth2 sso strip, "+sso+"path /admin deny", "", false)
+	wantReport(t, site+"route */oauth2 sso, "+sso+"path /oauth2/admin deny, path /*.sql deny, auth basic /users", "", false)
+	wantReport(t, "defaults, path /.git deny, "+site+"route */oauth2 sso, "+sso, "", false)
+	wantReport(t, site+"route */admin sso, route a.test site, "+sso+"auth basic /users", "lets requests bypass route */admin", false)
+	wantReport(t, "listen 80, server a 10.0.0.1:80, route a.test sso, "+sso, "add `http`", false)
+}
