@@ -35,7 +35,6 @@ const (
 type silence struct {
 	silent        atomic.Pointer[state.Down] // since when it is silent, and why; nil: not known to be
 	lastByte      atomic.Int64               // state.Time of the last byte that it sent to any client
-	overdueAt     atomic.Int64               // state.Time of the last first byte on an unanswered connection
 	silentTriedAt atomic.Int64               // state.Time of the last trial client
 	speaksFirst   atomic.Bool                // it sends before the client does
 	firstByteTime firstByteTime
@@ -69,9 +68,6 @@ func (v *Server) SpeaksFirst() bool { return v.speaksFirst.Load() }
 func (s *Service) RecordFirstByte(v *Server, waited time.Duration, spoke bool, now state.Time) {
 	if speaksFirst := !spoke && waited < s.silence; speaksFirst != v.speaksFirst.Load() {
 		v.speaksFirst.Store(speaksFirst)
-	}
-	if waited >= s.silence {
-		v.overdueAt.Store(int64(now))
 	}
 	if v.silent.Load() != nil || waited >= s.silence/2 || v.slowestExpired(now) {
 		v.noteLateAnswer(waited, now)

@@ -50,14 +50,10 @@ func (s *Service) Stranded() int {
 // and a distant, busy one completes connects all the time.
 const notAcceptingAfter = state.Time(50)
 
-// longestPoll is for how long a late answer shows that a server's unanswered connections are long polls.
-const longestPoll = state.Time(60_000)
-
 // hangFilter holds the thresholds above which new clients skip an unresponsive server.
 type hangFilter struct {
-	maxUnanswered     int64 // unanswered connections that a server may have
-	maxOwn            int64 // the same for its own clients, unless it has answered one after pollsSince
-	pollsSince        state.Time
+	maxUnanswered     int64      // unanswered connections that a server may have
+	maxOwn            int64      // the same for its own clients, if it passes a check
 	now               state.Time // 0: no server is known to respond, so hanging ones are not skipped
 	maxConnects       int64      // pending connects allowed to a server that is not accepting
 	notAcceptingSince state.Time // a server with no accept after this time is not accepting
@@ -104,7 +100,7 @@ func (s *Service) hangFilterFor(cfg *serviceConfig, client netip.Addr, now state
 	}
 	if servers > 0 {
 		limits.maxUnanswered = sum / servers
-		limits.maxOwn, limits.pollsSince = 2*sum/(servers+1), now-longestPoll // twice the mean of the others
+		limits.maxOwn = 2 * sum / (servers + 1) // twice the mean of the others
 	}
 	limits.spared = cfg.bestUnder(limits, client, now)
 	return limits
@@ -153,7 +149,7 @@ func (cfg *serviceConfig) passes(h hangFilter, sel *Selection, v *Server, client
 		return accepted
 	}
 	if cfg.answersChecks(v) {
-		return v.unanswered.Load() <= h.maxOwn || state.Time(v.overdueAt.Load()) > h.pollsSince
+		return v.unanswered.Load() <= h.maxOwn
 	}
 	h.now = 0
 	return h.accepts(v) && v.lastByte.Load() != 0 && cfg.keepsClient(v, client)

@@ -189,9 +189,9 @@ func TestLongPollsMoveNoClientOffAServerThatPassesItsCheck(t *testing.T) {
 	w.AddUnanswered(w.Server(1), half/2)
 	w.visits("10.0.0.1", "A")
 
-	w.AddUnanswered(w.Server(1), -half/2) // as after a deployment
-	w.RecordFirstByte(v, 25*time.Second, true, w.now)
-	w.visits("10.0.0.1", "A")
-	w.now += longestPoll
+	w.AddUnanswered(w.Server(1), -half/4)
+	w.RecordData(w.Server(1), w.now)
+	w.AddUnanswered(v, half/4)
+	w.RecordFirstByte(v, 25*time.Second, true, w.now) // it may be its web server's 504
 	w.visits("10.0.0.1", "B")
 }
