@@ -315,8 +315,8 @@ func (v *Server) updateDown(d state.Down, marked markOrigin) (outdated bool) {
 	}
 	switch {
 	case v.watched.Load():
-		v.adoptRoleVerdict(was, d)
-		outdated = (!v.sync.resent || d.Reason == health.Admitted) && v.sync.lacksDown(v.downNow())
+		overruled := v.adoptRoleVerdict(was, d, marked)
+		outdated = (!v.sync.resent || overruled || d.Reason == health.Admitted) && v.sync.lacksDown(v.downNow())
 		v.sync.resent = v.sync.resent || outdated
 		return outdated
 	case d.Since == 0:

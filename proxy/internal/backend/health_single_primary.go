@@ -106,6 +106,9 @@ func (cfg *serviceConfig) judgeNewcomer(v *Server) (err error) {
 	if v.role.claimedAt.IsZero() {
 		v.role.claimedAt = time.Now()
 	}
+	if at := v.missedAt.Load(); at != nil && time.Since(*at) < cfg.settleTime() { // its successor may not be up here yet
+		err = health.ErrMaybeSecondPrimary
+	}
 	for other := range cfg.othersThan(v) {
 		if at := other.role.servedAt; at.After(v.role.claimedAt) && at.After(other.role.settledAt) {
 			return health.ErrSecondPrimary
@@ -162,9 +165,22 @@ func (cfg *serviceConfig) othersThan(v *Server) iter.Seq[*Server] {
 // adoptRoleVerdict applies a change of the replicated verdict to a server that this node checks
 // itself. Its own checks cannot show that another node has seen two primaries, or that an operator
 // has admitted one.
-func (v *Server) adoptRoleVerdict(was, now state.Down) {
+//
+// Only the serving node proposes verdicts, so one that reaches it is from before its time, as when a pair's
+// other node returns. Just after a common start, that is a failover which this node has missed. Later,
+// the server has taken writes since, and the verdict is overruled. The state's clock cannot order the
+// two, because it stands still while a node is off.
+func (v *Server) adoptRoleVerdict(was, now state.Down, at markOrigin) (overruled bool) {
+	const justStarted = 5 * time.Second
 	own, isSecond := v.downNow(), health.IsSecondPrimary(now.Reason)
+	missed := at.judgesSince != nil && now.Since > was.Since && now.Reason != health.Admitted && own.Since == 0
 	switch {
+	case missed && time.Since(*at.judgesSince) > justStarted:
+		return true
+	case missed && !isSecond && !health.WrongRole(now.Reason): // it returns from a failure
+		v.missedAt.Store(new(time.Now()))
+		v.down.Store(&state.Down{Since: now.Since, Reason: health.ErrMaybeSecondPrimary.Error()})
+		v.transitions.changedExternally.Store(true)
 	case now.Reason == health.Admitted:
 		if health.IsKeptOut(own.Reason) && now.Since >= own.Since {
 			v.down.Store(&now)
@@ -176,4 +192,5 @@ func (v *Server) adoptRoleVerdict(was, now state.Down) {
 		v.down.Store(&now)
 		v.transitions.changedExternally.Store(true)
 	}
+	return false
 }

@@ -208,6 +208,32 @@ func TestANodeThatChecksFollowsAnothersVerdict(t *testing.T) {
 	})
 }
 
+func TestAVerdictFromBeforeTheStartCountsOnlyJustAfterIt(t *testing.T) {
+	second := health.ErrSecondPrimary.Error()
+	for _, tt := range []struct{ other, after, reason, want string }{
+		{"B primary", "1s", "connection refused", "up B"},
+		{"B primary", "0s", "connection refused", "up B"},
+		{"B primary", "1s", second, "up B"},
+		{"B dead", "1s", "connection refused", "up A"},
+		{"B dead", "1s", second, "up"},
+		{"B dead", "9s", second, "up A"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDatabases(t, "redis primary")
+			defer func() { d.stop() }()
+			verdict := state.Down{Since: present(), Reason: tt.reason}
+			for _, step := range []string{"1s", tt.other, "restart", tt.after} {
+				d.play(step)
+			}
+			a := d.Spec().Servers[0]
+			d.apply(state.UpdateHealth{Was: a.Address, Port: a.Port, To: verdict})
+			for _, step := range []string{"7s", tt.want, "restart", "4s", tt.want} {
+				d.play(step)
+			}
+		})
+	}
+}
+
 func TestOneHTTPErrorDoesNotMakeASecondPrimaryAReplica(t *testing.T) {
 	w := newWorld(t, 2)
 	w.set(state.OptHealth, state.Text("http /primary"))

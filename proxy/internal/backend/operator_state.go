@@ -1,6 +1,10 @@
 package backend
 
-import "pen/state"
+import (
+	"time"
+
+	"pen/state"
+)
 
 // An operator takes a server out of service by its state (drain, leave, maint), or until a given
 // time (disable, blacklist). Unlike a failure, this is not ended by a successful connect or check.
@@ -35,4 +39,6 @@ func (v *Server) hasOperatorMark() bool {
 type markOrigin struct {
 	ambiguous bool // it may be an operator's: the state level is below 3
 	now       state.Time
+
+	judgesSince *time.Time // with single_primary, Service.servingSince; otherwise nil
 }

@@ -63,9 +63,10 @@ type Server struct {
 	confirmedFailure atomic.Int64  // a mark that this node has confirmed since it began serving, see isUnconfirmed
 	trialFlowAt      atomic.Int64  // state.Time of the last trial flow, see isOnTrial
 
-	down    atomic.Pointer[state.Down] // since when it fails its health checks; nil: it does not
-	watched atomic.Bool                // this node checks it, and the results count
-	answer  atomic.Int32               // result of this node's last check: notAsked, answered or noAnswer
+	down     atomic.Pointer[state.Down] // since when it fails its health checks; nil: it does not
+	missedAt atomic.Pointer[time.Time]  // when it last got a failure that this node had missed, see adoptRoleVerdict
+	watched  atomic.Bool                // this node checks it, and the results count
+	answer   atomic.Int32               // result of this node's last check: notAsked, answered or noAnswer
 
 	firstCheck atomic.Pointer[firstCheck] // nil: it waits for none
 	role       roleEvidence

@@ -67,10 +67,12 @@ type Service struct {
 
 	config   atomic.Pointer[serviceConfig]
 	affinity *affinity.Table
-	reporter *failureReporter
-	followed atomic.Pointer[Service] // the service named by follow; nil: none
-	prober   Prober                  // nil without a Monitor
-	retrier  *retrier                // nil: marks only expire
+
+	servingSince atomic.Pointer[time.Time] // since when this node's verdicts are replicated; nil: they are not
+	reporter     *failureReporter
+	followed     atomic.Pointer[Service] // the service named by follow; nil: none
+	prober       Prober                  // nil without a Monitor
+	retrier      *retrier                // nil: marks only expire
 	verdicts
 	transitionHook *transitionHook  // may be nil
 	borrowed       func() int       // see Options; may be nil
@@ -254,6 +256,9 @@ func (s *Service) Build(view *state.View, sv *state.Service, l *acl.Lists) *Chan
 	cfg.patience = cmp.Or(s.patience, ConnectTimeout(&sv.Settings))
 	servers := s.existingServers(old)
 	marked := markOrigin{ambiguous: view.Level() < 3, now: s.reporter.clock.At(time.Now())}
+	if sv.Health.SinglePrimary {
+		marked.judgesSince = s.servingSince.Load()
+	}
 	duplicates := map[uint64]uint64{}
 	cfg.slots = make([]serverSlot, len(sv.Servers))
 	for i := range sv.Servers {
