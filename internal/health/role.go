@@ -60,7 +60,15 @@ func isVerdict(reason string) bool {
 // MayBeReplica reports whether a sound replica could fail the check for that reason. Unless it is a
 // WrongRole, the role is only inferred, and the server may as well be broken.
 func (c *Check) MayBeReplica(reason string) bool {
-	return WrongRole(reason) || c.file != "" || strings.HasPrefix(reason, "HTTP ")
+	return WrongRole(reason) || c.file != "" && saysNo(reason) || strings.HasPrefix(reason, "HTTP ")
+}
+
+// saysNo reports whether a check's program has given a negative answer. One that was killed has given
+// none, and status 69 (EX_UNAVAILABLE) says that it could not reach the server.
+func saysNo(reason string) bool {
+	var status int
+	_, err := fmt.Sscanf(reason, "exit status %d", &status)
+	return err == nil && status != 69
 }
 
 // ChecksRole reports whether a server that fails the check must get no clients under any
