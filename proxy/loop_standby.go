@@ -171,10 +171,10 @@ func (ln *listener) canFilter() bool { return sock.Native && ln.path == "" }
 
 // dropInKernel attaches, replaces or removes the socket filter of the listener. An
 // unanswered client retransmits a second later and reaches the new listener or another node.
-// Without the filter it would be reset, or hang in the backlog of a standby. The caller holds mu
-// once the listener is published.
+// Without the filter it would be reset, or hang in the backlog of a standby. A socket that another
+// process shares is left alone. The caller holds mu once the listener is published.
 func (ln *listener) dropInKernel(filter sock.Filter) sock.Errno {
-	if !ln.canFilter() || ln.dropping.Equal(filter) {
+	if !ln.canFilter() || ln.shared || ln.dropping.Equal(filter) {
 		return 0
 	}
 	for _, fd := range ln.sockets() {

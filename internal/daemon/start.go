@@ -207,7 +207,7 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 	if d.predecessor == nil {
 		d.pid.writeAtStart(d.log)
 	}
-	defer d.pid.remove()
+	defer d.removePidFile()
 	if err := d.node.start(ctx, seed); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -203,6 +204,14 @@ func (d *daemon) awaitOwnership(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// removePidFile leaves the file to the old process if that has not handed over.
+func (d *daemon) removePidFile() {
+	if p := d.predecessor; p != nil && d.pid.written && !wait.IsClosed(p.yours) {
+		_ = os.WriteFile(d.pid.path, []byte(strconv.Itoa(p.pid)), 0o644) // this process is ending anyway
+	}
+	d.pid.remove()
 }
 
 // awaitTurn sends Ready to the old process and waits for Serve.

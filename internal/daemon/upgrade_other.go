@@ -54,3 +54,5 @@ func (d *daemon) openStore(local *config.Local) (*standalone.Store, error) {
 }
 
 func (d *daemon) takeoverHandler() func(context.Context, control.Peer, *net.UnixConn) { return nil }
+
+func (d *daemon) removePidFile() { d.pid.remove() }
