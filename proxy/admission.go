@@ -43,7 +43,8 @@ func (b *fileBudget) releaseAdmission(f *frontend) {
 
 // tryAcquire takes a connection slot of f, and reports whether one was free.
 func (f *frontend) tryAcquire() bool {
-	if f.mayHave(f.conns.Add(1), 0) {
+	if n := f.conns.Add(1); f.mayHave(n, 0) {
+		f.noteBorrowing(n)
 		return true
 	}
 	f.releaseConnSlot()
@@ -62,5 +63,5 @@ func (f *frontend) mayHave(counted int64, more int) bool {
 		return f.ceiling.Load().allows(more)
 	}
 	c := f.credit.Load() // it ends below the ceiling
-	return c != nil && (c.left() >= more || int(counted)+more <= f.slotsBesideHungServers(c) && f.ceiling.Load().allows(more))
+	return c != nil && (c.left() >= more || int(counted)+more <= f.slotsBesideHungServers() && f.ceiling.Load().allows(more))
 }

@@ -52,8 +52,21 @@ func (p *Proxy) grantCredits(c *change, stated *state.View) {
 
 // slotsBesideHungServers returns how many connections f may have in any case. Those that wait for a hung
 // server stay when the credit ends, and may fill the share. Half of it is left for the servers that work.
-func (f *frontend) slotsBesideHungServers(c *credit) int {
-	return min(f.backend.Stranded(), c.below) + f.settings.Load().ConnMax/2
+func (f *frontend) slotsBesideHungServers() int {
+	return min(f.backend.Stranded(), int(f.borrowedUpTo.Load())) + f.settings.Load().ConnMax/2
+}
+
+// noteBorrowing is called when f has taken its nth slot. Only the credit raises borrowedUpTo: clients
+// that get one of the slotsBesideHungServers may be stranded too, and must not make room for more.
+func (f *frontend) noteBorrowing(n int64) {
+	switch before, c := f.borrowedUpTo.Load(), f.credit.Load(); {
+	case n <= int64(f.settings.Load().ConnMax):
+		if before != 0 {
+			f.borrowedUpTo.Store(0)
+		}
+	case n < before || c != nil && c.left() >= 0:
+		f.borrowedUpTo.Store(n)
+	}
 }
 
 // borrowedSlots returns by how many connections f exceeds its automatic share.
@@ -77,7 +90,7 @@ func (f *frontend) heldSlots() int { return f.settings.Load().ConnMax + f.borrow
 func (f *frontend) connLimit() int {
 	limit := f.settings.Load().ConnMax
 	if c := f.credit.Load(); c != nil {
-		return max(limit, int(f.conns.Load())+max(c.left(), 0), f.slotsBesideHungServers(c))
+		return max(limit, int(f.conns.Load())+max(c.left(), 0), f.slotsBesideHungServers())
 	}
 	return limit
 }

@@ -125,7 +125,11 @@ func TestAHungServerLeavesHalfOfTheShareWhenTheCreditEnds(t *testing.T) {
 		if got := s.takeSlots("", 6000); got != tt.want {
 			t.Errorf("%s: got %d more slots, want %d", name, got, tt.want)
 		}
-		b.AddUnanswered(b.Server(0), -int64(tt.first))
+		b.AddUnanswered(b.Server(0), int64(tt.want))
+		if got := s.takeSlots("", 6000); got != 0 {
+			t.Errorf("%s: got %d more slots when those hang too, want none", name, got)
+		}
+		b.AddUnanswered(b.Server(0), -int64(tt.first+tt.want))
 		b.AddUnanswered(b.Server(1), -int64(tt.second))
 	}
 }
