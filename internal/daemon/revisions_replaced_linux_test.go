@@ -102,6 +102,32 @@ func TestAReturningListDoesNotOverruleThatOfANewKey(t *testing.T) {
 	})
 }
 
+func TestReplaceEndsWhatStaysInForceBesideTheFile(t *testing.T) {
+	withStaff(t, func(w *world, ca *rig.Authority, ann *tls.Config) {
+		w.revises("replace -", oneFile(0, "revoked.pem", ca.CRL("", 2, ann)), "revision 2\n")
+		other := ca.CRL("", 2, ca.Client())
+		w.put("revoked.pem", other)
+		w.revises("apply -", w.site(baseSite, staffSite), "revision 3\n", "both stay in force")
+		w.wantAdmitted(ann, false)
+		w.revises("replace -", oneFile(0, "revoked.pem", other), "revision 4\n", "are admitted again")
+		w.wantAdmitted(ann, true)
+
+		twin := rig.NewAuthority(w.t, "a")
+		ca.Next, twin.Next = 1000, 1000
+		bob, kim := ca.Client(), twin.Client()
+		own := ca.CRL("", 3, bob)
+		both := own + twin.CRL("", 1)
+		w.put("clients.pem", ca.PEM()+twin.PEM())
+		w.put("revoked.pem", both)
+		w.revises("apply -", w.site(baseSite, staffSite), "revision 5\n")
+		w.revises("replace -", oneFile(0, "revoked.pem", own), "revision 6\n")
+		w.revises("rollback", noUpload, "if these are different CAs")
+		w.revises("replace -", oneFile(0, "revoked.pem", both), "revision 8\n")
+		w.wantAdmitted(kim, true)
+		w.wantAdmitted(bob, false)
+	})
+}
+
 func TestARevocationEndsAConnectionThatHasOutlivedItsService(t *testing.T) {
 	withStaff(t, func(w *world, ca *rig.Authority, ann *tls.Config) {
 		server, err := net.Listen("tcp", "127.0.0.1:0") // its backlog accepts
@@ -314,6 +340,15 @@ func TestAReplacedKeyReturnsWithANewCertificate(t *testing.T) {
 		w.put("fullchain.pem", p.cert+"\n")
 		w.revises("apply -", w.site(site), "~ privkey.pem\n")
 		w.revises("apply - check", w.site(baseSite, "acme_account a@a.test / acme_server https://127.0.0.1:1/ / acme a.test"), "a.test has yet to be issued")
+	})
+}
+
+func TestOpeningAListWarns(t *testing.T) {
+	inWorld(t, single, true, func(w *world) {
+		w.changeOver()
+		const office = "acl office permit 192.0.2.0/24"
+		w.revises("apply -", w.site(office, baseSite), "revision 1\n")
+		w.revises("apply -", w.site(office, "acl office deny 198.51.100.1", baseSite), "access list office now permits every client")
 	})
 }
 

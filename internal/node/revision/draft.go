@@ -72,7 +72,7 @@ func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
 	}
 	switch {
 	case r.Rollback:
-		coverReturningLists(d.current.CRLs, d.Files.CRLs)
+		d.coverReturningLists()
 		inheritSuperseded(d.Files, d.current, d.source.base)
 		d.Files.Edits = d.source.base.Edits
 	case r.Applies():
@@ -99,7 +99,7 @@ func Restored(current, backup *state.Files) (*state.Files, []notice.Notice, erro
 	d := &Draft{Files: new(*backup), current: cmp.Or(current, &state.Files{})}
 	d.Files.Data = maps.Clone(backup.Data)
 	err := d.keepRevocations(nil)
-	coverReturningLists(d.current.CRLs, d.Files.CRLs)
+	d.coverReturningLists()
 	if current != nil {
 		d.tellOfUsers(true)
 	}

@@ -59,7 +59,8 @@ func (d *Draft) keepRevocations(named map[string][]byte) error {
 
 // coverReturningLists is for a change that goes back. A key's own list takes precedence over those of its
 // CA's other keys, so one that returns would admit the clients whom only those revoke.
-func coverReturningLists(current, next state.CRLs) {
+func (d *Draft) coverReturningLists() {
+	current, next := d.current.CRLs, d.Files.CRLs
 	inForce := map[string]bool{}
 	for _, crl := range current {
 		inForce[proxy.VersionOfCRL(crl).CA] = true
@@ -68,6 +69,8 @@ func coverReturningLists(current, next state.CRLs) {
 		if current[id].Lists == nil && inForce[proxy.VersionOfCRL(crl).CA] {
 			crl.Covered = true
 			next[id] = crl
+			d.tell(notice.KindWarning, "a revocation list of %q returns, and that of another key with this name still applies to its clients: "+
+				"if these are different CAs, penctl replace the file with both lists", proxy.VersionOfCRL(crl).CA)
 		}
 	}
 }
@@ -85,6 +88,9 @@ func ownCRLFiles(v *state.View) (all [][]byte) {
 
 // isOlder compares two lists of one series. The zero CRL is the oldest.
 func isOlder(a, b state.CRL) bool { return proxy.OutdatesCRL(b, a) }
+
+// suffices reports whether a makes b of the same series needless.
+func suffices(a, b state.CRL) bool { return bytes.Equal(proxy.MergeCRLs(a, b).Lists, a.Lists) }
 
 func addNewer(kept, from state.CRLs) {
 	for id, crl := range from {
@@ -109,14 +115,20 @@ func forget(kept, had, has state.CRLs) {
 func (d *Draft) tellOfSetbacks(name string, had, has state.CRLs) {
 	for _, id := range seriesIn(had, has) {
 		before, after := d.current.CRLs[id], d.Files.CRLs[id]
-		if !isOlder(has[id], before) {
+		if before.Covered {
+			d.setBack = name
+		}
+		if suffices(has[id], before) {
 			continue
 		}
 		switch ca := proxy.VersionOfCRL(before).CA; {
-		case !isOlder(after, before):
+		case suffices(after, before):
 			d.tell(notice.KindWarning, "%s lacks the newest revocation list of %q, which stays in force because another file has it", name, ca)
 		case after.Lists == nil:
 			d.tell(notice.KindWarning, "%s no longer has a revocation list of %q: its revoked clients are admitted again", name, ca)
+		case !isOlder(after, before):
+			d.tell(notice.KindWarning, "%s lacks revocations that an earlier list of %q had: those clients are admitted again", name, ca)
+			d.setBack = name
 		default:
 			d.tell(notice.KindWarning, "%s has an older revocation list of %q: clients that were revoked since are admitted again", name, ca)
 			d.setBack = name
@@ -131,7 +143,11 @@ func (d *Draft) updateLists(name string, had, has state.CRLs) {
 	maps.Copy(newer, had) // two files may have lists of one key that revoke different clients
 	file, current := d.Files.Data[name], d.current.Data[name]
 	for _, id := range seriesIn(had, has) {
-		if !isOlder(has[id], newer[id]) {
+		if kept := d.Files.CRLs[id]; !isOlder(has[id], newer[id]) {
+			if !isOlder(has[id], kept) && !suffices(has[id], kept) {
+				d.tell(notice.KindWarning, "%s lacks revocations of another list of %q, and no number shows which is newer: both stay in force; "+
+					"to use only yours, run penctl replace %[1]s=FILE", name, proxy.VersionOfCRL(kept).CA)
+			}
 			continue
 		}
 		ca := proxy.VersionOfCRL(newer[id]).CA

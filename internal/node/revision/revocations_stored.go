@@ -60,7 +60,7 @@ func (k *Keeper) Salvage(v *state.View, lost state.Command) ([]state.Op, error) 
 		if maps.EqualFunc(current.CRLs, next.CRLs, func(a, b state.CRL) bool { return bytes.Equal(a.Lists, b.Lists) }) {
 			break
 		}
-		coverReturningLists(current.CRLs, next.CRLs)
+		(&Draft{current: current, Files: &next}).coverReturningLists()
 		add, err = k.Seal(v, &next, add.Revision.By)
 		add.Renewal = v.Level() >= state.RenewalLevel
 		return []state.Op{state.IfSeed{Sum: v.SeedSum()}, add}, err

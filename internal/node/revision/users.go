@@ -44,12 +44,12 @@ func (d *Draft) tellOfUsers(goesBack bool) {
 	}
 }
 
-// checkKeptUsers returns an error if a superseded local file lacks users of the kept one.
+// checkKeptUsers returns an error if a superseded local file is the kept one without some of its users.
 // Removing the latest user restores the former bytes, so nothing tells that edit from an outdated copy.
 func checkKeptUsers(name string, local []byte, kept *state.Files) error {
 	file, sent := state.StoredPrefix+name, &state.Files{Data: map[string][]byte{name: local}}
-	missing, _ := proxy.CompareUsers(file, sent, kept)
-	if len(missing) == 0 {
+	missing, changed := proxy.CompareUsers(file, sent, kept)
+	if surplus, _ := proxy.CompareUsers(file, kept, sent); len(missing) == 0 || len(changed)+len(surplus) > 0 {
 		return nil
 	}
 	return fmt.Errorf("%s lacks %s, whom penctl replace had added: nothing was changed; "+

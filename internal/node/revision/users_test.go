@@ -38,7 +38,7 @@ func TestAnApplyNeverIgnoresTheRemovalOfAUser(t *testing.T) {
 		{ann, ann + bob, true},
 		{"", bob, true},
 		{ann + bob, ann, false},
-		{ann + eve, ann + bob, true},
+		{ann + eve, ann + bob, false},
 		{"a page", "another page", false},
 	} {
 		d := &Draft{current: &state.Files{

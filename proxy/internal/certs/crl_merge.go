@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/x509"
 	"slices"
-	"time"
 
 	"pen/state"
 )
@@ -55,12 +54,13 @@ func notSuperseded(lists, others []*x509.RevocationList) []*x509.RevocationList 
 	})
 }
 
-// supersedes reports whether a comes after b, and either has a plausible date or all of b's entries.
+// supersedes reports whether a comes after b, and either has all of b's entries, or a higher number
+// that its date confirms. A date alone may be wrong.
 func supersedes(a, b *x509.RevocationList) bool {
 	if !versionOfList(b).Before(versionOfList(a)) {
 		return false
 	}
-	if !a.ThisUpdate.Before(b.ThisUpdate) && !a.ThisUpdate.After(time.Now()) {
+	if a.Number != nil && b.Number != nil && a.Number.Cmp(b.Number) > 0 && !a.ThisUpdate.Before(b.ThisUpdate) {
 		return true
 	}
 	has := make(map[string]bool, len(a.RevokedCertificateEntries))

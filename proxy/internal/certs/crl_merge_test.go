@@ -27,12 +27,13 @@ func TestAMergeLosesNoRevocationToAWrongNumberOrDate(t *testing.T) {
 		lists []state.CRL
 		want  []int // of the lists
 	}{
-		"a renewal":                  {[]state.CRL{list(1, -9, 7), list(2, -8, 7, 8)}, []int{1}},
-		"a released hold":            {[]state.CRL{list(1, -9, 7), list(2, -8)}, []int{1}},
-		"a restored CA":              {[]state.CRL{list(9, -9, 7), list(1, -8, 8), list(2, -7, 8, 9)}, []int{0, 2}},
-		"its numbers have caught up": {[]state.CRL{list(9, -9, 7), list(1, -8, 8), list(10, -7, 8)}, []int{2}},
-		"it revokes nothing more":    {[]state.CRL{list(9, -9, 7), list(1, -8, 7)}, []int{0}},
-		"a date in the future":       {[]state.CRL{list(1, 900), list(1, -8, 7), list(1, -7, 7, 8)}, []int{0, 2}},
+		"a renewal":                    {[]state.CRL{list(1, -9, 7), list(2, -8, 7, 8)}, []int{1}},
+		"a released hold":              {[]state.CRL{list(1, -9, 7), list(2, -8)}, []int{1}},
+		"a restored CA":                {[]state.CRL{list(9, -9, 7), list(1, -8, 8), list(2, -7, 8, 9)}, []int{0, 2}},
+		"its numbers have caught up":   {[]state.CRL{list(9, -9, 7), list(1, -8, 8), list(10, -7, 8)}, []int{2}},
+		"it revokes nothing more":      {[]state.CRL{list(9, -9, 7), list(1, -8, 7)}, []int{0}},
+		"a wrong date that has passed": {[]state.CRL{list(1, -1), list(1, -8, 7)}, []int{0, 1}},
+		"a date in the future":         {[]state.CRL{list(1, 900), list(1, -8, 7), list(1, -7, 7, 8)}, []int{0, 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			backwards := slices.Clone(tt.lists)
