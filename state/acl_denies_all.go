@@ -32,29 +32,24 @@ func (v *View) DeniesFamily(l List, zero netip.Addr) bool {
 	return !list.PermitsByDefault()
 }
 
-// IdleDenial returns a deny entry that never matches, and the earlier permit entry that has all of its
-// addresses. It gives up on a long list with many entries of both kinds.
+// IdleDenial returns the last deny entry and the permit entry that has all of its addresses, if no deny
+// below the first permit can ever match. Otherwise the permits may be exceptions from a block list.
 func (l *ACL) IdleDenial() (deny, permit ACLEntry, found bool) {
-	const maxComparisons = 1_000_000
-	var permits []int
-	compared := 0
+	const maxIdle = 100 // each costs a pass over the list
+	belowPermit, idle := false, 0
 	for i, e := range l.entries() {
-		if e.Permit {
-			permits = append(permits, i)
+		if belowPermit = belowPermit || e.Permit; e.Permit || !belowPermit || e.Addr == Nobody {
 			continue
 		}
-		if compared += len(permits); compared > maxComparisons {
-			break
+		first := slices.IndexFunc(l.Entries[:i], e.within)
+		if idle++; first < 0 || idle > maxIdle {
+			return deny, permit, false
 		}
-		at := slices.IndexFunc(permits, func(p int) bool { return e.within(l.Entries[p]) })
-		if at < 0 || e.Addr == Nobody {
-			continue
-		}
-		if compared += permits[at]; !slices.ContainsFunc(l.Entries[:permits[at]], e.within) { // else it only repeats a denial
-			return e, l.Entries[permits[at]], true
+		if l.Entries[first].Permit {
+			deny, permit, found = e, l.Entries[first], true
 		}
 	}
-	return deny, permit, false
+	return deny, permit, found
 }
 
 // within reports whether outer matches every address that e matches.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -61,7 +62,7 @@ func unescapeRestrictedPath(text string) (string, error) {
 func looksLikeAnExpression(path string) bool {
 	name, anyExtension := strings.CutSuffix(path, ".*")
 	return anyExtension && !strings.HasSuffix(name, "/") || strings.ContainsAny(path, "|{") ||
-		strings.Contains(path+"/", ",/") || strings.HasSuffix(path, "$")
+		strings.HasSuffix(path, "$") || slices.ContainsFunc([]string{",/", ".+", "]+", "(/", "[0-9"}, func(s string) bool { return strings.Contains(path+"/", s) })
 }
 
 // asciiShape returns a character of ASCII that plays the same part in a path as r.

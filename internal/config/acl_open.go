@@ -13,33 +13,43 @@ import (
 
 // openLists reports the lists in use that have such a deny.
 func (c *checks) openLists() {
-	for _, l := range c.admissionLists() {
-		if what := c.whyOpen(c.View.List(l)); what != "" {
+	var lists []state.List
+	seesIPv6 := map[state.List]bool{}
+	add := func(l state.List, ipv6 bool) {
+		if _, known := seesIPv6[l]; !known && c.hasEntries(l) {
+			lists = append(lists, l)
+		}
+		seesIPv6[l] = seesIPv6[l] || ipv6
+	}
+	add(c.View.Global.ControlACL, false)
+	for _, s := range c.View.Services {
+		ipv6 := slices.ContainsFunc((&setting{Service: s, all: c}).listeners(), c.hasIPv6Clients)
+		for _, l := range admissionLists(s) {
+			add(l, ipv6)
+		}
+	}
+	for _, l := range lists {
+		if what := whyOpen(c.View.List(l), seesIPv6[l]); what != "" {
 			c.addIdleGuard(c.positions[listPosition(l)], fmt.Sprintf("access list %v: %s", l, what))
 		}
 	}
 }
 
-// admissionLists returns the lists with entries that decide who is served, each once.
-func (c *checks) admissionLists() (all []state.List) {
-	add := func(l state.List) {
-		if c.hasEntries(l) && !slices.Contains(all, l) {
-			all = append(all, l)
-		}
+// admissionLists returns the lists that decide whom s serves, or believes about a client's address.
+func admissionLists(s *state.Service) []state.List {
+	all := []state.List{s.ClientACL}
+	if !s.ProxyIn.None() {
+		all = append(all, s.ProxyIn)
 	}
-	add(c.View.Global.ControlACL)
-	for _, s := range c.View.Services {
-		add(s.ClientACL)
-		for _, r := range s.Restrictions {
-			if r.Kind == state.RestrictACL {
-				add(r.List())
-			}
+	for _, r := range s.Restrictions {
+		if r.Kind == state.RestrictACL {
+			all = append(all, r.List())
 		}
 	}
 	return all
 }
 
-func (c *checks) whyOpen(list *state.ACL) string {
+func whyOpen(list *state.ACL, seesIPv6 bool) string {
 	last := list.Entries[len(list.Entries)-1]
 	if deny, permit, found := list.IdleDenial(); found {
 		also := ""
@@ -48,23 +58,22 @@ func (c *checks) whyOpen(list *state.ACL) string {
 		}
 		return fmt.Sprintf("%s never matches%s: put it above %s", EntryText(deny), also, EntryText(permit))
 	}
-	if last.Permit || !last.Mask.IsUnspecified() || last.Addr == state.Nobody || last.Addr.Is4() && !c.hasIPv6Clients() {
+	if last.Permit || !last.Mask.IsUnspecified() || last.Addr == state.Nobody || last.Addr.Is4() && !seesIPv6 {
 		return ""
 	}
 	mentionsAll := func(e state.ACLEntry) bool { return e.Mask.IsUnspecified() && e.Addr.Is4() != last.Addr.Is4() }
 	if slices.ContainsFunc(list.Entries, mentionsAll) || !slices.ContainsFunc(list.Entries, func(e state.ACLEntry) bool { return e.Permit }) {
 		return ""
 	}
-	other := "IPv4"
+	other, rest := "IPv4", "0.0.0.0/0"
 	if last.Addr.Is4() {
-		other = "IPv6"
+		other, rest = "IPv6", "::/0"
 	}
-	return fmt.Sprintf("%s as the last entry admits all unlisted %s clients: delete it, since a list that ends with a permit refuses everybody else", EntryText(last), other)
+	return fmt.Sprintf("%s as the last entry admits all unlisted %s clients: add `deny %s` below it", EntryText(last), other, rest)
 }
 
-// hasIPv6Clients reports whether any service can see such a client.
-func (c *checks) hasIPv6Clients() bool {
-	return slices.ContainsFunc(c.Local.Virtual(), netip.Addr.Is6) || slices.ContainsFunc(c.View.Services, func(s *state.Service) bool {
-		return s.Listen.Addr.Addr().Is6() || s.HTTP.ClientFrom.Header != "" || !s.ProxyIn.None()
-	})
+// hasIPv6Clients reports whether such a client can come through the listener of s.
+func (c *checks) hasIPv6Clients(s *state.Service) bool {
+	return s.Listen.Addr.Addr().Is6() || s.Listen.Bare() && slices.ContainsFunc(c.Local.Virtual(), netip.Addr.Is6) ||
+		s.HTTP.ClientFrom.Header != "" || !s.ProxyIn.None()
 }

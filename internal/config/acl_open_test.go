@@ -21,10 +21,12 @@ func TestADenyThatOpensAListIsReported(t *testing.T) {
 	for _, c := range []struct{ list, listen, want string }{
 		{office + "acl o deny 192.0.2.7", "80", "never matches, and as the last entry it admits all unlisted clients"},
 		{office + "acl o deny 192.0.2.7, acl o permit 10.0.0.1", "80", "never matches: put it above"},
-		{office + "acl o deny 0.0.0.0/0", "[::]:80", "admits all unlisted IPv6 clients"},
+		{office + "acl o deny 0.0.0.0/0", "[::]:80", "admits all unlisted IPv6 clients: add `deny ::/0`"},
 		{office + "acl o deny ::/0", "80", "admits all unlisted IPv4 clients"},
 		{office + "acl o deny 0.0.0.0/0", "80", ""},
 		{office + "acl o deny ::/0, acl o deny 0.0.0.0/0", "[::]:80", ""},
+		{office + "acl o deny 198.51.100.1, acl o deny 192.0.2.7", "80", ""}, // a block list with an exception
+		{office + "acl o deny 0.0.0.0/0, service six, listen [::]:81, server a 10.0.0.1:80, service default", "80", ""},
 		{office + "acl o deny 192.0.0.0/8", "[::]:80", ""},
 		{"acl o deny 192.0.2.7, " + office + "acl o permit 10.0.0.1", "80", ""},
 	} {
@@ -34,6 +36,10 @@ func TestADenyThatOpensAListIsReported(t *testing.T) {
 			wantReport(t, Edition+", "+text, c.want, c.want != "")
 		}
 	}
+}
+
+func TestTheListOfProxyInIsExaminedToo(t *testing.T) {
+	wantReport(t, "acl o permit 192.0.2.0/24, acl o deny 192.0.2.7, listen 80, server a 10.0.0.1:80, proxy_in o", "never matches", false)
 }
 
 func TestALineThatProtectsNothingIsReported(t *testing.T) {

@@ -22,8 +22,8 @@ func TestALineThatCancelsAGuard(t *testing.T) {
 		{site + "acl 0 deny 10.6.0.0/16; client_acl 0; client_acl office", "client_acl is set twice", true},
 		{site + "route */a closed; route */a other; route */b closed; " + other + "http; service closed; respond 403", "route */a is set twice", true},
 		{"defaults; client_acl office; client_acl bad; " + site + other, "defaults: client_acl is set twice", true},
-		{site + "client_acl office; include more.conf", "of pen.conf:8:1 does not count", true},
 
+		{site + "client_acl office; include more.conf", "of pen.conf:8:1 does not count", false},
 		{site + "ssl_servers off; ssl_servers verify", "ssl_servers is set twice", false},
 		{site + "client_acl 0; client_acl office", "client_acl is set twice", false},
 		{site + "ssl_certificate /b/../a.pem", "ssl_certificate is set twice", false},

@@ -59,6 +59,8 @@ func TestMistakesInRestrictions(t *testing.T) {
 		"path /admin$ deny":                 "no list or regular expression",
 		"path /(a|b) deny":                  "no list or regular expression",
 		"path /{a,b} deny":                  "no list or regular expression",
+		"path /admin/.+ deny":               "no list or regular expression",
+		"path /u/[0-9]+/edit deny":          "no list or regular expression",
 		"path /a,/b deny":                   "no list or regular expression",
 		"auth basic a except /a, /b":        "no list or regular expression",
 		"path /a?b deny":                    "has no query",

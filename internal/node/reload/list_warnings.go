@@ -10,8 +10,8 @@ import (
 	"pen/state"
 )
 
-// ListWarnings names the access lists in which a file has overruled commands in a way that may admit
-// clients. The settings then agree with the file, so nothing else would show it.
+// ListWarnings names the access lists that a file has opened to unlisted clients, or removed with what
+// commands have changed in them. The settings then agree with the file, so nothing else would show it.
 func ListWarnings(before, after *state.View) (warnings []string) {
 	if bytes.Equal(before.Seed, after.Seed) {
 		return nil
@@ -29,7 +29,7 @@ func ListWarnings(before, after *state.View) (warnings []string) {
 	}
 	for _, l := range lists {
 		switch read, was, is := seed.List(l), before.List(l), after.List(l); {
-		case read != nil && slices.Equal(read.Entries, was.Entries):
+		case is == nil && read != nil && slices.Equal(read.Entries, was.Entries):
 		case is == nil:
 			warnings = append(warnings, fmt.Sprintf("access list %v is removed, and no other list gets what commands have changed in it: %s", l, entryChanges(l, read, was)))
 		case is.PermitsByDefault() && !was.PermitsByDefault():
