@@ -100,10 +100,19 @@ func (s *Service) hangFilterFor(cfg *serviceConfig, client netip.Addr, now state
 	}
 	if servers > 0 {
 		limits.maxUnanswered = sum / servers
-		limits.maxOwn = 2 * sum / (servers + 1) // twice the mean of the others
+		if 5*cfg.connsInUse() >= 4*int64(s.connSlots(cfg)) {
+			limits.maxOwn = 2 * sum / (servers + 1) // twice the mean of the others
+		}
 	}
 	limits.spared = cfg.bestUnder(limits, client, now)
 	return limits
+}
+
+func (cfg *serviceConfig) connsInUse() (n int64) {
+	for i := range cfg.slots {
+		n += cfg.slots[i].server.conns.Load()
+	}
+	return n
 }
 
 // bestUnder returns an available server that passes h, or else any available one, or nil.
@@ -140,8 +149,9 @@ func (h hangFilter) accepts(v *Server) bool {
 }
 
 // passes is h.accepts for one client, whose own server v may be. A bound on unanswered connections
-// applies to it in any case: a web server may answer the check while its application hangs. It is wider
-// beside such a check, since a move costs a session and shortens no long poll. That on connects applies
+// applies to it in any case: a web server may answer the check while its application hangs. Beside such
+// a check it is wider, and waits until four fifths of the slots are in use, since long polls look the
+// same and a move costs a session. That on connects applies
 // unless a check would find v not accepting. So does the rest while v has never responded, since nobody
 // can tell then who has waited in vain.
 func (cfg *serviceConfig) passes(h hangFilter, sel *Selection, v *Server, client netip.Addr) bool {

@@ -177,6 +177,9 @@ func TestAPassingCheckKeepsClientsUntilSlotsAreScarce(t *testing.T) {
 	w.AddUnanswered(v, int64(w.Spec().ConnMax/2-1))
 	w.visits("10.0.0.1", "A")
 	w.AddUnanswered(v, 1)
+	v.conns.Store(int64(w.Spec().ConnMax*4/5 - 1))
+	w.visits("10.0.0.1", "A")
+	v.conns.Add(1)
 	w.visits("10.0.0.1", "B")
 }
 
@@ -185,6 +188,7 @@ func TestLongPollsMoveNoClientOffAServerThatPassesItsCheck(t *testing.T) {
 	w.set(state.OptHealth, state.Text("http /health"))
 	v, half := w.holds("10.0.0.1", "A"), int64(w.Spec().ConnMax/2)
 	w.special(1)
+	v.conns.Store(2 * half)
 	w.AddUnanswered(v, half)
 	w.AddUnanswered(w.Server(1), half/2)
 	w.visits("10.0.0.1", "A")
