@@ -151,6 +151,18 @@ func (cfg *serviceConfig) judgeSecondPrimary(v *Server) error {
 	return nil
 }
 
+// countUp returns how many servers pass this node's checks. cfg may be nil.
+func (cfg *serviceConfig) countUp() (n int) {
+	if cfg != nil {
+		for v := range cfg.othersThan(nil) {
+			if v.watched.Load() && v.down.Load() == nil {
+				n++
+			}
+		}
+	}
+	return n
+}
+
 // othersThan iterates over the regular servers except v.
 func (cfg *serviceConfig) othersThan(v *Server) iter.Seq[*Server] {
 	return func(yield func(*Server) bool) {
@@ -168,14 +180,14 @@ func (cfg *serviceConfig) othersThan(v *Server) iter.Seq[*Server] {
 //
 // Only the serving node proposes verdicts, so one that reaches it is from before its time, as when a pair's
 // other node returns. Just after a common start, that is a failover which this node has missed. Later,
-// the server has taken writes since, and the verdict is overruled. The state's clock cannot order the
-// two, because it stands still while a node is off.
+// the server has taken writes since, and the verdict is overruled if it is the only primary. The state's
+// clock cannot order the two, because it stands still while a node is off.
 func (v *Server) adoptRoleVerdict(was, now state.Down, at markOrigin) (overruled bool) {
 	const justStarted = 5 * time.Second
 	own, isSecond := v.downNow(), health.IsSecondPrimary(now.Reason)
 	missed := at.judgesSince != nil && now.Since > was.Since && now.Reason != health.Admitted && own.Since == 0
 	switch {
-	case missed && time.Since(*at.judgesSince) > justStarted:
+	case missed && time.Since(*at.judgesSince) > justStarted && !at.severalUp:
 		return true
 	case missed && !isSecond && !health.WrongRole(now.Reason): // it returns from a failure
 		v.missedAt.Store(new(time.Now()))

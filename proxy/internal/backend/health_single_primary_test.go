@@ -217,6 +217,7 @@ func TestAVerdictFromBeforeTheStartCountsOnlyJustAfterIt(t *testing.T) {
 		{"B dead", "1s", "connection refused", "up A"},
 		{"B dead", "1s", second, "up"},
 		{"B dead", "9s", second, "up A"},
+		{"B primary", "9s", second, "up B"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newDatabases(t, "redis primary")
