@@ -111,6 +111,9 @@ func VersionOfCRL(crl state.CRL) CRLVersion { return certs.VersionOf(crl) }
 // OutdatesCRL reports whether newer can replace older, which is of the same series or zero.
 func OutdatesCRL(newer, older state.CRL) bool { return certs.Outdates(newer, older) }
 
+// CRLSuffices reports whether a has all entries of b, which is of the same series or zero, or may lift them.
+func CRLSuffices(a, b state.CRL) bool { return certs.Suffices(a, b) }
+
 // MergeCRLs returns the lists of two versions of a series that must stay in force: as a rule, the newer.
 func MergeCRLs(a, b state.CRL) state.CRL { return certs.Merge(a, b) }
 

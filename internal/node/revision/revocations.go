@@ -89,8 +89,8 @@ func ownCRLFiles(v *state.View) (all [][]byte) {
 // isOlder compares two lists of one series. The zero CRL is the oldest.
 func isOlder(a, b state.CRL) bool { return proxy.OutdatesCRL(b, a) }
 
-// suffices reports whether a makes b of the same series needless.
-func suffices(a, b state.CRL) bool { return bytes.Equal(proxy.MergeCRLs(a, b).Lists, a.Lists) }
+// suffices reports whether a, of the same series as b, lifts no revocation of b that should stay.
+func suffices(a, b state.CRL) bool { return proxy.CRLSuffices(a, b) }
 
 func addNewer(kept, from state.CRLs) {
 	for id, crl := range from {
@@ -118,11 +118,11 @@ func (d *Draft) tellOfSetbacks(name string, had, has state.CRLs) {
 		if before.Covered {
 			d.setBack = name
 		}
-		if suffices(has[id], before) {
+		if !isOlder(has[id], before) && suffices(has[id], before) {
 			continue
 		}
 		switch ca := proxy.VersionOfCRL(before).CA; {
-		case suffices(after, before):
+		case !isOlder(after, before) && suffices(after, before):
 			d.tell(notice.KindWarning, "%s lacks the newest revocation list of %q, which stays in force because another file has it", name, ca)
 		case after.Lists == nil:
 			d.tell(notice.KindWarning, "%s no longer has a revocation list of %q: its revoked clients are admitted again", name, ca)
@@ -205,7 +205,7 @@ func CheckOwnRevocations(now, own *state.View) error {
 		}
 		has := listsOf(s)
 		for _, id := range seriesIn(listsOf(now.Service(s.Name)), has) {
-			if kept := stored.CRLs[id]; isOlder(has[id], kept) {
+			if kept := stored.CRLs[id]; isOlder(has[id], kept) || !suffices(has[id], kept) {
 				return fmt.Errorf("%s lacks the newest revocation list of %q, so revoked clients would be admitted again: nothing was changed; "+
 					"update it on every node, or first go back on purpose with penctl replace", s.TLS.CRLFile, proxy.VersionOfCRL(kept).CA)
 			}

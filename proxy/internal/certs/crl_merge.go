@@ -24,6 +24,14 @@ func Outdates(newer, older state.CRL) bool {
 	return a.version().Before(b.version()) && len(notSuperseded(a.lists, b.lists)) == 0
 }
 
+// Suffices reports whether each list of b is superseded by one of a, or has no entry which that one lacks.
+func Suffices(a, b state.CRL) bool {
+	lists := parseKept(a).lists
+	return !slices.ContainsFunc(notSuperseded(parseKept(b).lists, lists), func(other *x509.RevocationList) bool {
+		return !slices.ContainsFunc(lists, func(l *x509.RevocationList) bool { return hasAllEntries(l, other) })
+	})
+}
+
 // Merge returns the newer of two results of CRLReader for one series, together with the lists of the
 // other that it cannot replace. Either may be the zero CRL.
 func Merge(a, b state.CRL) state.CRL {
@@ -60,9 +68,10 @@ func supersedes(a, b *x509.RevocationList) bool {
 	if !versionOfList(b).Before(versionOfList(a)) {
 		return false
 	}
-	if a.Number != nil && b.Number != nil && a.Number.Cmp(b.Number) > 0 && !a.ThisUpdate.Before(b.ThisUpdate) {
-		return true
-	}
+	return a.Number != nil && b.Number != nil && a.Number.Cmp(b.Number) > 0 && !a.ThisUpdate.Before(b.ThisUpdate) || hasAllEntries(a, b)
+}
+
+func hasAllEntries(a, b *x509.RevocationList) bool {
 	has := make(map[string]bool, len(a.RevokedCertificateEntries))
 	for _, e := range a.RevokedCertificateEntries {
 		has[e.SerialNumber.String()] = true

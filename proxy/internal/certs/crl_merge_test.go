@@ -23,6 +23,9 @@ func TestAMergeLosesNoRevocationToAWrongNumberOrDate(t *testing.T) {
 		block, _ := pem.Decode(ca.SignCRL(l))
 		return state.CRL{Signer: ca.X509.Raw, Lists: block.Bytes}
 	}
+	if twin := list(1, -9, 7); !Suffices(twin, list(1, -9, 7)) || Suffices(twin, list(1, -9, 8)) || !Suffices(twin, state.CRL{}) || Suffices(state.CRL{}, twin) {
+		t.Error("a list of the same version must suffice exactly if it has the other's entries")
+	}
 	for name, tt := range map[string]struct {
 		lists []state.CRL
 		want  []int // of the lists
