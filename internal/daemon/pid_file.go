@@ -54,13 +54,16 @@ func (p *pidFile) run(ctx context.Context) {
 // remove removes the file, unless it has another process's id by now. If the directory is not
 // writable, it empties the file instead.
 func (p *pidFile) remove() {
-	if !p.written {
-		return
-	}
-	if b, err := os.ReadFile(p.path); err != nil || string(b) != strconv.Itoa(os.Getpid()) {
-		return
-	}
-	if os.Remove(p.path) != nil {
+	if p.isOwn() && os.Remove(p.path) != nil {
 		_ = os.Truncate(p.path, 0)
 	}
+}
+
+// isOwn reports whether the file has this process's id.
+func (p *pidFile) isOwn() bool {
+	if !p.written {
+		return false
+	}
+	b, err := os.ReadFile(p.path)
+	return err == nil && string(b) == strconv.Itoa(os.Getpid())
 }

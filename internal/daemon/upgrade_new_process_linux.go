@@ -208,7 +208,7 @@ func (d *daemon) awaitOwnership(ctx context.Context) {
 
 // removePidFile leaves the file to the old process if that has not handed over.
 func (d *daemon) removePidFile() {
-	if p := d.predecessor; p != nil && d.pid.written && !wait.IsClosed(p.yours) {
+	if p := d.predecessor; p != nil && !wait.IsClosed(p.yours) && d.pid.isOwn() {
 		_ = os.WriteFile(d.pid.path, []byte(strconv.Itoa(p.pid)), 0o644) // this process is ending anyway
 	}
 	d.pid.remove()
