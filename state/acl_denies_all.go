@@ -33,12 +33,13 @@ func (v *View) DeniesFamily(l List, zero netip.Addr) bool {
 }
 
 // IdleDenial returns the last deny entry and the permit entry that has all of its addresses, if no deny
-// below the first permit can ever match. Otherwise the permits may be exceptions from a block list.
+// below the first permit can ever match, except one for all addresses. Otherwise the permits may be
+// exceptions from a block list.
 func (l *ACL) IdleDenial() (deny, permit ACLEntry, found bool) {
 	const maxIdle = 100 // each costs a pass over the list
 	belowPermit, idle := false, 0
 	for i, e := range l.entries() {
-		if belowPermit = belowPermit || e.Permit; e.Permit || !belowPermit || e.Addr == Nobody {
+		if belowPermit = belowPermit || e.Permit; e.Permit || !belowPermit || e.Addr == Nobody || e.Mask.IsUnspecified() {
 			continue
 		}
 		first := slices.IndexFunc(l.Entries[:i], e.within)

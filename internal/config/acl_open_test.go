@@ -22,6 +22,7 @@ func TestADenyThatOpensAListIsReported(t *testing.T) {
 		{office + "acl o deny 192.0.2.7", "80", "never matches, and as the last entry it admits all unlisted clients"},
 		{office + "acl o deny 192.0.2.7, acl o permit 10.0.0.1", "80", "never matches: put it above"},
 		{office + "acl o deny 0.0.0.0/0", "[::]:80", "admits all unlisted IPv6 clients: add `deny ::/0`"},
+		{office + "acl o deny 192.0.2.7, acl o deny 0.0.0.0/0", "80", "never matches: put it above"},
 		{office + "acl o deny ::/0", "80", "admits all unlisted IPv4 clients"},
 		{office + "acl o deny 0.0.0.0/0", "80", ""},
 		{office + "acl o deny ::/0, acl o deny 0.0.0.0/0", "[::]:80", ""},

@@ -74,9 +74,9 @@ func (c *checks) duplicate(at settingKey, before, now assignment) bool {
 	case guards:
 		text += ": " + cmp.Or(waysToHaveBoth[at.word], "keep one")
 	}
-	guards = guards && sameFile // a service may mean to override an included file
+	severity := c.idleSeverity(guards && sameFile) // a service may mean to override an included file
 	c.findings = append(c.findings, Finding{
-		File: now.File, Line: now.Line, Column: now.Column, Severity: c.idleSeverity(guards), What: inService(at.service, text), Guards: guards,
+		File: now.File, Line: now.Line, Column: now.Column, Severity: severity, What: inService(at.service, text), Guards: guards,
 	})
 	return true
 }

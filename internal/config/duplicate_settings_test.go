@@ -23,7 +23,6 @@ func TestALineThatCancelsAGuard(t *testing.T) {
 		{site + "route */a closed; route */a other; route */b closed; " + other + "http; service closed; respond 403", "route */a is set twice", true},
 		{"defaults; client_acl office; client_acl bad; " + site + other, "defaults: client_acl is set twice", true},
 
-		{site + "client_acl office; include more.conf", "of pen.conf:8:1 does not count", false},
 		{site + "ssl_servers off; ssl_servers verify", "ssl_servers is set twice", false},
 		{site + "client_acl 0; client_acl office", "client_acl is set twice", false},
 		{site + "ssl_certificate /b/../a.pem", "ssl_certificate is set twice", false},
@@ -45,6 +44,14 @@ func TestALineThatCancelsAGuard(t *testing.T) {
 		if got, report := findingsOf(t, Checker{Starting: true}, Edition+"; "+lists+c.text); !report.OK() {
 			t.Errorf("%s: a start is refused: %q", c.text, got)
 		}
+	}
+}
+
+func TestAGuardThatAnIncludedFileCancelsIsAWarningEverywhere(t *testing.T) {
+	put(t, map[string]string{"more.conf": "client_acl b\n"})
+	got, report := findingsOf(t, Checker{}, Edition+"; acl a permit 10.0.0.2; acl b deny 10.0.0.3; listen 80; server a 10.0.0.1:80; client_acl a; include more.conf")
+	if len(got) != 1 || !report.OK() || !report[0].Guards {
+		t.Errorf("got %q, want a warning about a guard", got)
 	}
 }
 

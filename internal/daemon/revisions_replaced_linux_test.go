@@ -109,6 +109,9 @@ func TestReplaceEndsWhatStaysInForceBesideTheFile(t *testing.T) {
 		w.put("revoked.pem", other)
 		w.revises("apply -", w.site(baseSite, staffSite), "revision 3\n", "both stay in force")
 		w.wantAdmitted(ann, false)
+		w.writeFile(baseSite, staffSite)
+		w.replies("reload", "the shared settings come from revision 3")
+		w.revises("revisions drop", noUpload, "error: ", "revoked.pem lacks the newest")
 		w.revises("replace -", oneFile(0, "revoked.pem", other), "revision 4\n", "are admitted again")
 		w.wantAdmitted(ann, true)
 
@@ -349,6 +352,8 @@ func TestOpeningAListWarns(t *testing.T) {
 		const office = "acl office permit 192.0.2.0/24"
 		w.revises("apply -", w.site(office, baseSite), "revision 1\n")
 		w.revises("apply -", w.site(office, "acl office deny 198.51.100.1", baseSite), "access list office now permits every client")
+		w.revises("apply -", w.site(office, "acl office deny 198.51.100.1", "acl office deny 0.0.0.0/0", baseSite), "revision 3\n")
+		w.revises("rollback", noUpload, "access list office now permits every client")
 	})
 }
 

@@ -3,6 +3,7 @@ package reload
 import (
 	"bytes"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -32,11 +33,18 @@ func ListWarnings(before, after *state.View) (warnings []string) {
 		case is == nil && read != nil && slices.Equal(read.Entries, was.Entries):
 		case is == nil:
 			warnings = append(warnings, fmt.Sprintf("access list %v is removed, and no other list gets what commands have changed in it: %s", l, entryChanges(l, read, was)))
-		case is.PermitsByDefault() && !was.PermitsByDefault():
-			warnings = append(warnings, fmt.Sprintf("access list %v now permits every client that no entry matches, because it no longer ends with a permit", l))
+		case len(is.Entries) == 0 && read != nil && slices.Equal(read.Entries, was.Entries): // --check reports one that is in use
+		case admitsUnlisted(is) && !admitsUnlisted(was):
+			warnings = append(warnings, fmt.Sprintf("access list %v now permits every client that no entry matches, "+
+				"because it no longer ends with a permit or with a deny of all addresses", l))
 		}
 	}
 	return warnings
+}
+
+// admitsUnlisted reports whether a list permits the IPv4 clients that it does not name.
+func admitsUnlisted(l *state.ACL) bool {
+	return l.PermitsByDefault() && !slices.ContainsFunc(l.Entries, func(e state.ACLEntry) bool { return !e.Permit && e.Mask == netip.IPv4Unspecified() })
 }
 
 func entryChanges(l state.List, from, to *state.ACL) string {
