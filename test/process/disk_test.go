@@ -107,6 +107,9 @@ func TestTornTailIsCut(t *testing.T) {
 func TestDamagedDataIsRefused(t *testing.T) {
 	t.Parallel()
 	d, args := remembering(t)
+	for range 20 { // only a later record proves that the damaged one had been on the disk
+		d.ask("timeout 7")
+	}
 	waitForSync()
 	d.Kill()
 	log := newest(t, filepath.Join(d.dir, "data"))
