@@ -63,7 +63,7 @@ func isolatedRounds(ctx context.Context, b benchmark, contenders []contender) (r
 	cmd := exec.CommandContext(ctx, "taskset", "-c", strconv.Itoa(j.LoadCPU), "chrt", policy, "0", j.Self)
 	var complaint strings.Builder
 	cmd.Dir, cmd.Stderr = dir, &complaint
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), roleEnv + "=" + roundRole, jobEnv + "=" + string(encoded)}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "OPENSSL_CONF=" + os.DevNull, roleEnv + "=" + roundRole, jobEnv + "=" + string(encoded)}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNET, Unshareflags: unix.CLONE_NEWNS, Pdeathsig: unix.SIGKILL}
 	text, err := cmd.Output()
 	if err != nil {
