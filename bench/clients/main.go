@@ -77,7 +77,7 @@ func runIsolated(ctx context.Context, bin string, args []string, stdout, stderr 
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", append(slices.Clip(args), "-bin", bin)...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, stdout, stderr
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, isolatedEnv + "=1"}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "OPENSSL_CONF=" + os.DevNull, isolatedEnv + "=1"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNET, Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 	return cmd.Run()
 }
