@@ -20,8 +20,9 @@ func TestPasswordOfHealthChecks(t *testing.T) {
 	rig.NeedRoot(t)
 	const password = "timeout hunter2" // which `include` would take for a setting, and quote
 	port := strconv.Itoa(rig.NewPort(t))
-	servers.NewHome(t, "redis-server").Start("redis-server", "--port", port, "--bind", "127.0.0.1", "127.0.0.2", "--save", "", "--requirepass", password)
+	redis := servers.NewHome(t, "redis-server").Start("redis-server", "--port", port, "--bind", "127.0.0.1", "127.0.0.2", "--save", "", "--requirepass", password)
 	d := place(t)
+	d.up(redis, "127.0.0.2:"+port)
 	secret, data := filepath.Join(d.dir, "password"), filepath.Join(d.dir, "data")
 	text := fmt.Sprintf("listen %s\ndata_dir %s\nhealth redis primary\nhealth_password_file password\nhealth_interval 0.05\nserver 0 address 127.0.0.1 port %s\n", d.block.Listen(), data, port)
 	conf := rig.WriteFile(t, d.dir, "conf", text)
