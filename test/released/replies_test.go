@@ -228,7 +228,7 @@ func testReplies(t *testing.T, release rig.Release) {
 var clientAge = regexp.MustCompile(`(<td>127\.0\.0\.\d+</td>\n<td>)\d+`)
 
 // varies is what no two runs have in common.
-var varies = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\dZ?|(pid|since|first_byte_ms|longest_pause_us) \d+|\d+ last|after \d+ changes|state_(index|log_bytes) \d+`)
+var varies = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\dZ?|(pid|since|first_byte_ms|longest_pause_us) \d+|\d+ last|after \d+ changes|state_(index|log_bytes|snapshot_age_s) -?\d+`)
 
 // missing returns the lines of the released reply that ours does not have. Ours may
 // have more lines, and more words in a line.
