@@ -22,7 +22,8 @@ func (p *Proxy) frontendFor(f *frontend, view *state.View, sv *state.Service) *f
 		f.idlers.wakeup = wait.NewSignal()
 		f.backend = backend.New(sv, backend.Options{
 			Log: p.log, Clock: p.opts.Clock, Propose: p.opts.Propose,
-			Monitor: p.health, Prober: prober{p, f}, Silence: p.opts.silence, Patience: p.opts.patience, Borrowed: f.borrowedSlots,
+			Monitor: p.health, Prober: prober{p, f}, Silence: p.opts.silence, Patience: p.opts.patience,
+			Borrowed: f.borrowedSlots, InUse: f.conns.Load,
 		})
 		f.limitClients(sv, p.engine) // before its first client
 	}

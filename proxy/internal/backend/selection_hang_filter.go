@@ -100,19 +100,12 @@ func (s *Service) hangFilterFor(cfg *serviceConfig, client netip.Addr, now state
 	}
 	if servers > 0 {
 		limits.maxUnanswered = sum / servers
-		if 5*cfg.connsInUse() >= 4*int64(s.connSlots(cfg)) {
+		if s.inUse != nil && 5*s.inUse() >= 4*int64(s.connSlots(cfg)) {
 			limits.maxOwn = 2 * sum / (servers + 1) // twice the mean of the others
 		}
 	}
 	limits.spared = cfg.bestUnder(limits, client, now)
 	return limits
-}
-
-func (cfg *serviceConfig) connsInUse() (n int64) {
-	for i := range cfg.slots {
-		n += cfg.slots[i].server.conns.Load()
-	}
-	return n
 }
 
 // bestUnder returns an available server that passes h, or else any available one, or nil.
