@@ -2,6 +2,7 @@ package backend
 
 import (
 	"iter"
+	"slices"
 	"time"
 
 	"pen/internal/health"
@@ -151,16 +152,16 @@ func (cfg *serviceConfig) judgeSecondPrimary(v *Server) error {
 	return nil
 }
 
-// countUp returns how many servers pass this node's checks. cfg may be nil.
-func (cfg *serviceConfig) countUp() (n int) {
+// primaries returns the servers that pass this node's checks and take new clients. cfg may be nil.
+func (cfg *serviceConfig) primaries(now state.Time) (all []*Server) {
 	if cfg != nil {
 		for v := range cfg.othersThan(nil) {
-			if v.watched.Load() && v.down.Load() == nil {
-				n++
+			if v.watched.Load() && v.down.Load() == nil && !v.isTakenOut(now) {
+				all = append(all, v)
 			}
 		}
 	}
-	return n
+	return all
 }
 
 // othersThan iterates over the regular servers except v.
@@ -186,8 +187,9 @@ func (v *Server) adoptRoleVerdict(was, now state.Down, at markOrigin) (overruled
 	const justStarted = 5 * time.Second
 	own, isSecond := v.downNow(), health.IsSecondPrimary(now.Reason)
 	missed := at.judgesSince != nil && now.Since > was.Since && now.Reason != health.Admitted && own.Since == 0
+	hasRival := slices.ContainsFunc(at.primaries, func(other *Server) bool { return other != v })
 	switch {
-	case missed && time.Since(*at.judgesSince) > justStarted && !at.severalUp:
+	case missed && time.Since(*at.judgesSince) > justStarted && !hasRival:
 		return true
 	case missed && !isSecond && !health.WrongRole(now.Reason): // it returns from a failure
 		v.missedAt.Store(new(time.Now()))

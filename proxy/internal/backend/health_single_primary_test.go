@@ -218,12 +218,14 @@ func TestAVerdictFromBeforeTheStartCountsOnlyJustAfterIt(t *testing.T) {
 		{"B dead", "1s", second, "up"},
 		{"B dead", "9s", second, "up A"},
 		{"B primary", "9s", second, "up B"},
+		{"B primary", "9s, B drain", second, "up A"},
+		{"B primary", "9s, B maint", second, "up A"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newDatabases(t, "redis primary")
 			defer func() { d.stop() }()
 			verdict := state.Down{Since: present(), Reason: tt.reason}
-			for _, step := range []string{"1s", tt.other, "restart", tt.after} {
+			for _, step := range append([]string{"1s", tt.other, "restart"}, strings.Split(tt.after, ", ")...) {
 				d.play(step)
 			}
 			a := d.Spec().Servers[0]

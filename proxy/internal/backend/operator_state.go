@@ -41,5 +41,5 @@ type markOrigin struct {
 	now       state.Time
 
 	judgesSince *time.Time // with single_primary, Service.servingSince; otherwise nil
-	severalUp   bool       // this node has more than one primary
+	primaries   []*Server  // with single_primary, those that had new clients before this view
 }

@@ -261,7 +261,7 @@ func (s *Service) Build(view *state.View, sv *state.Service, l *acl.Lists) *Chan
 	servers := s.existingServers(old)
 	marked := markOrigin{ambiguous: view.Level() < 3, now: s.reporter.clock.At(time.Now())}
 	if sv.Health.SinglePrimary {
-		marked.judgesSince, marked.severalUp = s.servingSince.Load(), old.countUp() > 1
+		marked.judgesSince, marked.primaries = s.servingSince.Load(), old.primaries(marked.now)
 	}
 	duplicates := map[uint64]uint64{}
 	cfg.slots = make([]serverSlot, len(sv.Servers))
