@@ -58,15 +58,17 @@ func whyOpen(list *state.ACL, seesIPv6 bool) string {
 		}
 		return fmt.Sprintf("%s never matches%s: put it above %s", EntryText(deny), also, EntryText(permit))
 	}
-	if last.Permit || !last.Mask.IsUnspecified() || last.Addr == state.Nobody || last.Addr.Is4() && !seesIPv6 {
+	i := slices.IndexFunc(list.Entries, func(e state.ACLEntry) bool { return !e.Permit && e.Mask.IsUnspecified() && e.Addr != state.Nobody })
+	if last.Permit || i < 0 || list.Entries[i].Addr.Is4() && !seesIPv6 {
 		return ""
 	}
-	mentionsAll := func(e state.ACLEntry) bool { return e.Mask.IsUnspecified() && e.Addr.Is4() != last.Addr.Is4() }
-	if slices.ContainsFunc(list.Entries, mentionsAll) || !slices.ContainsFunc(list.Entries, func(e state.ACLEntry) bool { return e.Permit }) {
+	closesIPv4 := list.Entries[i].Addr.Is4()
+	mentionsAll := func(e state.ACLEntry) bool { return e.Mask.IsUnspecified() && e.Addr.Is4() != closesIPv4 }
+	if slices.ContainsFunc(list.Entries, mentionsAll) || !slices.ContainsFunc(list.Entries[:i], func(e state.ACLEntry) bool { return e.Permit }) {
 		return ""
 	}
 	other, rest := "IPv4", "0.0.0.0/0"
-	if last.Addr.Is4() {
+	if closesIPv4 {
 		other, rest = "IPv6", "::/0"
 	}
 	return fmt.Sprintf("%s as the last entry admits all unlisted %s clients: add `deny %s` below it", EntryText(last), other, rest)
