@@ -35,6 +35,13 @@ func (c *checks) openLists() {
 	}
 }
 
+// DecidesAdmission reports whether a list decides who may use a service, a server or the control port.
+func DecidesAdmission(v *state.View, l state.List) bool {
+	return v.Global.ControlACL == l || slices.ContainsFunc(v.Services, func(s *state.Service) bool {
+		return slices.Contains(admissionLists(s), l) || slices.ContainsFunc(s.Servers, func(srv state.Server) bool { return srv.ACL == l })
+	})
+}
+
 // admissionLists returns the lists that decide whom s serves, or believes about a client's address.
 func admissionLists(s *state.Service) []state.List {
 	all := []state.List{s.ClientACL}

@@ -198,6 +198,17 @@ func TestAFileThatOverrulesAListWarns(t *testing.T) {
 	})
 }
 
+func TestEmptyingAListWarnsIfItIsInUse(t *testing.T) {
+	inWorld(t, single, false, func(w *world) {
+		w.writeFile("acl 1 permit 192.0.2.7 / acl 2 permit 192.0.2.7 / client_acl 1")
+		w.works("reload")
+		w.writeFile("client_acl 1")
+		if reply := w.onSocket("reload", noUpload); !strings.Contains(reply, "list 1 now permits every client") || strings.Contains(reply, "list 2") {
+			w.t.Errorf("got %q, want a warning about list 1 only", reply)
+		}
+	})
+}
+
 func TestTheHookIgnoresAnotherTypeOfKey(t *testing.T) {
 	inWorld(t, single, false, func(w *world) {
 		w.changeOver()
