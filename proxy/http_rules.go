@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/asn1"
 	"net/http"
 	"net/netip"
 	"time"
@@ -121,11 +119,7 @@ func clientCertificate(s *tls.ConnectionState) (_ *x509.Certificate, subject str
 		return nil, ""
 	}
 	c := s.PeerCertificates[0]
-	var name pkix.RDNSequence // Subject.String would reorder the attributes
-	if _, err := asn1.Unmarshal(c.RawSubject, &name); err != nil {
-		return c, c.Subject.String()
-	}
-	return c, name.String()
+	return c, http1.Subject(c)
 }
 
 // beginSelection starts the search for a server of f.

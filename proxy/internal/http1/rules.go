@@ -195,7 +195,7 @@ func (v *variables) appendTo(out []byte, which state.Variable) []byte {
 	case which == state.VarCertSubject:
 		return appendSubject(out, v.subject)
 	case which == state.VarCertDN && v.certificate != nil:
-		return appendSubject(out, readableSubject(v.certificate))
+		return appendSubject(out, formatSubject(v.certificate, readableNames))
 	case which == state.VarCert:
 		return base64.StdEncoding.AppendEncode(out, v.certificate.Raw)
 	}

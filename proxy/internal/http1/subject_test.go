@@ -31,3 +31,18 @@ func TestReadableSubject(t *testing.T) {
 		t.Errorf("without a certificate: got %s, want nothing", got)
 	}
 }
+
+func TestSubjectHasTheSameFormWithEveryGo(t *testing.T) {
+	var subject pkix.RDNSequence
+	for _, n := range []int{42, 17, 11, 10, 9, 8, 7, 6, 5, 3} {
+		subject = append(subject, pkix.RelativeDistinguishedNameSET{{Type: asn1.ObjectIdentifier{2, 5, 4, n}, Value: "a"}})
+	}
+	raw, err := asn1.Marshal(subject)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "CN=a,SERIALNUMBER=a,C=a,L=a,ST=a,STREET=a,O=a,OU=a,POSTALCODE=a,2.5.4.42=#130161"
+	if got := Subject(&x509.Certificate{RawSubject: raw}); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
