@@ -68,6 +68,8 @@ type Options struct {
 	Standby bool
 	// CheckOnStandby makes a standby check the servers periodically, see TryServer.
 	CheckOnStandby bool
+	// NoHolder says that all nodes serve at once, as with anycast.
+	NoHolder bool
 	// StartImpaired lets Prepare pass over unusable certificates and missing listen addresses before
 	// Run. Configure still reports them.
 	StartImpaired bool
@@ -277,7 +279,7 @@ func New(opts Options) *Proxy {
 	p.engine = newEngine(p)
 	p.hashWorkers = make(htpasswd.Workers, max(1, p.engine.loopCount()/2))
 	p.health = backend.NewMonitor(backend.MonitorOptions{
-		Clock: opts.Clock, CheckOnStandby: opts.CheckOnStandby, Services: p.backends, Serving: p.speaksForServers,
+		Clock: opts.Clock, CheckOnStandby: opts.CheckOnStandby, NoHolder: opts.NoHolder, Services: p.backends, Serving: p.speaksForServers,
 		OtherNodeServes: opts.OtherNodeServes, OnTransition: opts.OnServerTransition, GatewaySince: opts.GatewaySince,
 	})
 	return p

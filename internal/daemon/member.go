@@ -103,7 +103,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	d.logs.SetNode(d.host.name())
 	o := d.proxyOptions(plan)
 	o.OtherNodeServes, o.FindChallenge, o.Survival = m.sharesClients, m.findChallenge, m.survivalOptions(announcer)
-	o.GatewaySince = gatewaySince(announcer)
+	o.GatewaySince, o.NoHolder = gatewaySince(announcer), !d.local.Load().HasHolder()
 	if o.Network == nil {
 		o.Gate = vip.NewGate(d.local.Load().Cluster)
 	}

@@ -40,7 +40,9 @@ func (h *Monitor) Update() {
 	var onStandby []checkedServer
 	for _, s := range h.opts.Services() {
 		cfg := s.config.Load()
-		s.followRole(h.opts.Serving())
+		serving := h.opts.Serving()
+		s.noteHolding(serving && !h.opts.NoHolder)
+		s.followRole(serving)
 		serves := h.serves(s) && (s.prober.HasClients() || cfg.Engine() == state.EngineDirect) && h.mayRun(cfg)
 		for i := range cfg.slots {
 			v := cfg.slots[i].server
@@ -296,7 +298,7 @@ func (v *Server) forgetOwnVerdict(cfg *serviceConfig) {
 		v.firstCheck.Store(&firstCheck{after: time.Now()})
 	}
 	if v.sync.stateHasHealth {
-		v.updateDown(v.sync.stateDown, markOrigin{})
+		v.updateDown(v.sync.stateDown, viewContext{})
 	}
 }
 
@@ -304,7 +306,7 @@ func (v *Server) forgetOwnVerdict(cfg *serviceConfig) {
 // it returns outdated if the state disagrees, but only once: where all nodes serve clients they may
 // see different results, and would overwrite each other forever. An admission is no node's result,
 // and is always replaced.
-func (v *Server) updateDown(d state.Down, marked markOrigin) (outdated bool) {
+func (v *Server) updateDown(d state.Down, marked viewContext) (outdated bool) {
 	was := v.sync.stateDown
 	v.sync.stateDown, v.sync.stateHasHealth = d, !marked.ambiguous
 	if d.Since != 0 && d.Since == v.sync.cleared && !v.watched.Load() {

@@ -52,7 +52,7 @@ func (n *failureSync) lacksDown(now state.Down) bool {
 // overrides the local one. The echo of our own proposal does not, because it may be older than the
 // local value. outdated reports that the state is behind and v must be queued again: at the last
 // comparison the failure may still have been in flight.
-func (v *Server) updateFrom(srv *state.Server, marked markOrigin) (outdated bool) {
+func (v *Server) updateFrom(srv *state.Server, marked viewContext) (outdated bool) {
 	n := &v.sync
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -156,7 +156,7 @@ func TestSilenceIsReplicated(t *testing.T) {
 		}
 	}
 	silent()
-	v := newServer(w.at(1).serverKey, &w.machine.View().Service("").Servers[1], markOrigin{})
+	v := newServer(w.at(1).serverKey, &w.machine.View().Service("").Servers[1], viewContext{})
 	if v.silent.Load() == nil {
 		t.Error("who gets the clients does not know")
 	}

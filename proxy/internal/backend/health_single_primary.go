@@ -175,15 +175,25 @@ func (cfg *serviceConfig) othersThan(v *Server) iter.Seq[*Server] {
 	}
 }
 
+// noteHolding records whether this is the only node that proposes verdicts.
+func (s *Service) noteHolding(holds bool) {
+	if holds {
+		s.holdingSince.CompareAndSwap(nil, new(time.Now()))
+	} else {
+		s.holdingSince.Store(nil)
+	}
+}
+
 // adoptRoleVerdict applies a change of the replicated verdict to a server that this node checks
 // itself. Its own checks cannot show that another node has seen two primaries, or that an operator
 // has admitted one.
 //
-// Only the serving node proposes verdicts, so one that reaches it is from before its time, as when a pair's
+// A holder alone proposes verdicts, so one that reaches it is from before its time, as when a pair's
 // other node returns. Just after a common start, that is a failover which this node has missed. Later,
 // the server has taken writes since, and the verdict is overruled if it is the only primary. The state's
-// clock cannot order the two, because it stands still while a node is off.
-func (v *Server) adoptRoleVerdict(was, now state.Down, at markOrigin) (overruled bool) {
+// clock cannot order the two, because it stands still while a node is off. Without a holder, the verdict
+// is what another node sees now, and is never overruled.
+func (v *Server) adoptRoleVerdict(was, now state.Down, at viewContext) (overruled bool) {
 	const justStarted = 5 * time.Second
 	own, isSecond := v.downNow(), health.IsSecondPrimary(now.Reason)
 	missed := at.judgesSince != nil && now.Since > was.Since && now.Reason != health.Admitted && own.Since == 0

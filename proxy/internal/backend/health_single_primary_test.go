@@ -24,6 +24,8 @@ type databases struct {
 	roles   [3]atomic.Value // primary, replica, stalled or dead
 	monitor *Monitor
 	stop    func()
+
+	noHolder bool // for the next start
 }
 
 func (*databases) HasClients() bool                                   { return true }
@@ -65,7 +67,7 @@ func (d *databases) Dial(ctx context.Context, v *Server, _, _ string) (net.Conn,
 
 // start begins a process that knows nothing but the state, as after a restart or a takeover.
 func (d *databases) start() {
-	d.monitor = NewMonitor(MonitorOptions{Services: func() []*Service { return []*Service{d.Service} }, Serving: func() bool { return true }})
+	d.monitor = NewMonitor(MonitorOptions{NoHolder: d.noHolder, Services: func() []*Service { return []*Service{d.Service} }, Serving: func() bool { return true }})
 	d.Service = New(d.machine.View().Service(""), Options{Monitor: d.monitor, Prober: d, Propose: d.proposed})
 	d.refresh()
 	d.monitor.Update()
@@ -235,6 +237,22 @@ func TestAVerdictFromBeforeTheStartCountsOnlyJustAfterIt(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWithoutAHolderAVerdictIsNeverOverruled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDatabases(t, "redis primary")
+		defer func() { d.stop() }()
+		d.noHolder = true
+		for _, step := range []string{"B dead", "restart", "9s", "up A"} {
+			d.play(step)
+		}
+		a := d.Spec().Servers[0]
+		d.apply(state.UpdateHealth{Was: a.Address, Port: a.Port, To: state.Down{Since: present(), Reason: health.ErrSecondPrimary.Error()}})
+		for _, step := range []string{"B primary", "7s", "up B"} {
+			d.play(step)
+		}
+	})
 }
 
 func TestOneHTTPErrorDoesNotMakeASecondPrimaryAReplica(t *testing.T) {

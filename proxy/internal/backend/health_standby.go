@@ -152,11 +152,9 @@ func (h *Monitor) serves(s *Service) bool { return h.opts.Serving() || s.judgesO
 // lost a server. When it takes over, it announces and replicates what differs from the state.
 func (s *Service) followRole(serving bool) {
 	if !serving {
-		s.servingSince.Store(nil)
 		s.reporter.local.CompareAndSwap(false, s.judgesOnStandby())
 		return
 	}
-	s.servingSince.CompareAndSwap(nil, new(time.Now()))
 	if !s.reporter.local.Swap(false) {
 		return
 	}

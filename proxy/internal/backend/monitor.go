@@ -35,6 +35,7 @@ type Prober interface {
 type MonitorOptions struct {
 	Clock          *state.Clock // the logical time of the replicated state; nil: the wall clock
 	CheckOnStandby bool         // check the servers also while not serving, see Service.LastCheck
+	NoHolder       bool         // all nodes serve at once, and each replicates its verdicts
 
 	Services func() []*Service // the configured services, in a new slice
 	Serving  func() bool       // this node accepts clients

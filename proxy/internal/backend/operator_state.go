@@ -35,11 +35,11 @@ func (v *Server) hasOperatorMark() bool {
 	return failedAt != 0 && v.operatorMark.Load() == failedAt
 }
 
-// markOrigin is the context needed to decide whether a mark in a view is an operator's.
-type markOrigin struct {
-	ambiguous bool // it may be an operator's: the state level is below 3
+// viewContext is what is needed to interpret the marks and verdicts in a view.
+type viewContext struct {
+	ambiguous bool // a mark may be an operator's: the state level is below 3
 	now       state.Time
 
-	judgesSince *time.Time // with single_primary, Service.servingSince; otherwise nil
+	judgesSince *time.Time // with single_primary, Service.holdingSince; otherwise nil
 	primaries   []*Server  // with single_primary, those that had new clients before this view
 }

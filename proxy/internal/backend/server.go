@@ -90,7 +90,7 @@ type Server struct {
 // cacheLine keeps fields apart that different processors use.
 type cacheLine [64]byte
 
-func newServer(id serverKey, srv *state.Server, marked markOrigin) *Server {
+func newServer(id serverKey, srv *state.Server, marked viewContext) *Server {
 	v := &Server{serverKey: id}
 	v.setName(srv.Name)
 	v.number.Store(int32(id.index))

@@ -70,7 +70,7 @@ type Service struct {
 	config   atomic.Pointer[serviceConfig]
 	affinity *affinity.Table
 
-	servingSince atomic.Pointer[time.Time] // since when this node's verdicts are replicated; nil: they are not
+	holdingSince atomic.Pointer[time.Time] // since when only this node's verdicts are replicated; nil: others' are
 	reporter     *failureReporter
 	followed     atomic.Pointer[Service] // the service named by follow; nil: none
 	prober       Prober                  // nil without a Monitor
@@ -245,7 +245,7 @@ type Change struct {
 	service  *Service
 	cfg, old *serviceConfig
 	left     map[serverKey]*Server // those that have no slot in cfg
-	marked   markOrigin
+	marked   viewContext
 }
 
 // Build compiles sv, a service of view, and carries its clients over; l is the view's compiled access
@@ -259,9 +259,9 @@ func (s *Service) Build(view *state.View, sv *state.Service, l *acl.Lists) *Chan
 	cfg.checksRole = cfg.check != nil && cfg.check.ChecksRole()
 	cfg.patience = cmp.Or(s.patience, ConnectTimeout(&sv.Settings))
 	servers := s.existingServers(old)
-	marked := markOrigin{ambiguous: view.Level() < 3, now: s.reporter.clock.At(time.Now())}
+	marked := viewContext{ambiguous: view.Level() < 3, now: s.reporter.clock.At(time.Now())}
 	if sv.Health.SinglePrimary {
-		marked.judgesSince, marked.primaries = s.servingSince.Load(), old.primaries(marked.now)
+		marked.judgesSince, marked.primaries = s.holdingSince.Load(), old.primaries(marked.now)
 	}
 	duplicates := map[uint64]uint64{}
 	cfg.slots = make([]serverSlot, len(sv.Servers))
@@ -360,7 +360,7 @@ func (s *Service) existingServers(old *serviceConfig) map[serverKey]*Server {
 }
 
 // newSlot builds slot i. If existing has a server with the same key, it takes and reuses it.
-func (s *Service) newSlot(existing map[serverKey]*Server, i int, srv *state.Server, marked markOrigin) serverSlot {
+func (s *Service) newSlot(existing map[serverKey]*Server, i int, srv *state.Server, marked viewContext) serverSlot {
 	id := serverKeyOf(i, srv)
 	v, inherited := existing[id]
 	if delete(existing, id); !inherited {
@@ -372,7 +372,7 @@ func (s *Service) newSlot(existing map[serverKey]*Server, i int, srv *state.Serv
 	}
 }
 
-func (s *Service) specialSlot(existing map[serverKey]*Server, i int, srv *state.Server, marked markOrigin) *serverSlot {
+func (s *Service) specialSlot(existing map[serverKey]*Server, i int, srv *state.Server, marked viewContext) *serverSlot {
 	if srv == nil {
 		return nil
 	}
