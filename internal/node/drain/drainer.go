@@ -79,7 +79,9 @@ func (d *Drainer) Prepare(ctx context.Context, successor cluster.ID) error {
 	defer cancel()
 	if !d.awaitOwnTerm(ctx) {
 		d.passOn(ctx, successor)
-		return nil
+		if !d.cfg.Role().Holds() { // the term may have begun meanwhile
+			return nil
+		}
 	}
 	d.steps.Lock()
 	defer d.steps.Unlock()
@@ -116,9 +118,10 @@ func (d *Drainer) Prepare(ctx context.Context, successor cluster.ID) error {
 }
 
 // awaitOwnTerm reports whether this node holds the addresses. If they are on their way here, it
-// gives the term a moment to begin: one that began after Prepare would lose its clients.
+// gives the term a moment to begin: one that began after Prepare would lose its clients. The wait
+// outlasts one of the polls by which a drained leader learns that it may take them after all.
 func (d *Drainer) awaitOwnTerm(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, d.cfg.grantTime()/2)
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.grantTime()*3/4)
 	defer cancel()
 	_ = wait.Until(ctx, time.Millisecond, func() bool { return d.cfg.Role().Holds() || d.forwarder.expected().From.IsZero() })
 	return d.cfg.Role().Holds()

@@ -295,6 +295,29 @@ func TestMoveThatTheSuccessorPassesOn(t *testing.T) {
 	})
 }
 
+func TestTermThatBeginsWhileTheMoveIsPassedOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		a.accept(client(1, 80))
+		b.accept(client(2, 80))
+		if err := a.Prepare(t.Context(), b.id); err != nil {
+			t.Fatal(err)
+		}
+		w.do(func() { w.delay = beat / 3 })
+		time.AfterFunc(beat/2, func() {
+			w.do(func() { w.holder = b })
+			a.Begin(t.Context())
+		})
+		if err := b.Prepare(t.Context(), c.id); err != nil {
+			t.Fatal(err)
+		}
+		if got := slices.Concat(c.forwardsTo(a), c.forwardsTo(b)); !slices.Equal(got, []uint16{1, 2}) {
+			t.Errorf("%v is forwarded, want the connections of both nodes", got)
+		}
+	})
+}
+
 func TestDrainEndsWithTheLastConnection(t *testing.T) {
 	draining(t, func(t *testing.T, w *world, a, b, _ *node) {
 		w.do(func() { a.sockets = a.sockets[:1] })
