@@ -35,10 +35,12 @@ func (c *checks) openLists() {
 	}
 }
 
-// DecidesAdmission reports whether a list decides who may use a service, a server or the control port.
+// DecidesAdmission reports whether a list decides who may use a service, a server or the control port, or
+// who is exempt from limits or maintenance.
 func DecidesAdmission(v *state.View, l state.List) bool {
 	return v.Global.ControlACL == l || slices.ContainsFunc(v.Services, func(s *state.Service) bool {
-		return slices.Contains(admissionLists(s), l) || slices.ContainsFunc(s.Servers, func(srv state.Server) bool { return srv.ACL == l })
+		return slices.Contains(admissionLists(s), l) || s.ClientLimits.Exempt == l || s.HTTP.Maintenance.Except == l ||
+			slices.ContainsFunc(s.Servers, func(srv state.Server) bool { return srv.ACL == l })
 	})
 }
 
