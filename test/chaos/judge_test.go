@@ -252,7 +252,7 @@ func TestTwoClustersAreNoticed(t *testing.T) {
 	}
 }
 
-func TestOnlyAMajorityThatWasLostMayWaitForTheLastHolder(t *testing.T) {
+func TestOnlyNodesThatWereApartMayWaitForTheLastHolder(t *testing.T) {
 	w := newWorld(witness)
 	for i, step := range []struct {
 		do   func()
@@ -263,6 +263,10 @@ func TestOnlyAMajorityThatWasLostMayWaitForTheLastHolder(t *testing.T) {
 		{func() { w.nodes[1].linked = false }, none},
 		{func() { w.nodes[1].linked = true }, reunion},
 		{func() { w.reunited = w.reunited.Add(-neighbourRetry) }, soon},
+		{func() { w.setCuts(1, []way{{0, gatewaySide}}) }, soon},
+		{func() { w.setCuts(1, nil) }, soon},
+		{func() { w.setCuts(2, []way{{0, 2}}) }, soon},
+		{func() { w.setCuts(2, nil) }, reunion},
 	} {
 		w.note(step.do)
 		if got := w.phases[len(w.phases)-1].need; got != step.want {

@@ -69,7 +69,7 @@ func (p *play) recut(number int, cuts []lab.Cut) error {
 	for _, c := range p.cuts {
 		all = append(all, c...)
 	}
-	return p.world.alter(func() error { return p.Cuts(all) }, func() { p.world.cuts[number] = p.ways(cuts) })
+	return p.world.alter(func() error { return p.Cuts(all) }, func() { p.world.setCuts(number, p.ways(cuts)) })
 }
 
 func (p *play) ways(cuts []lab.Cut) (all []way) {

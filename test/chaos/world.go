@@ -3,6 +3,7 @@
 package main
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -19,7 +20,7 @@ type world struct {
 	illnesses []*illness
 	contacts  []contact
 	scattered bool      // three nodes have no majority that could hold the address
-	reunited  time.Time // when that last ended, or a partition in which both of two nodes held it
+	reunited  time.Time // when that or a cut between them last ended, or a partition in which both of two nodes held it
 
 	pair   bool
 	fast   bool // two nodes may have `timing fast`
@@ -112,6 +113,15 @@ func (w *world) note(f func()) {
 	defer w.mu.Unlock()
 	f()
 	w.mark()
+}
+
+// setCuts replaces the cuts of a fault. After a cut, a voter gets the leader's retransmitted segments late
+// and holds its vote back, which a candidate cannot tell from a pause of the network. It is called with mu held.
+func (w *world) setCuts(fault int, ways []way) {
+	if !w.pair && slices.ContainsFunc(w.cuts[fault], func(c way) bool { return c.from != gatewaySide && c.to != gatewaySide }) {
+		w.reunited = time.Now()
+	}
+	w.cuts[fault] = ways
 }
 
 // mark begins a phase. It is called with mu held.
