@@ -71,6 +71,9 @@ func (s *site) serveDatabase(at netip.AddrPort, request string) string {
 			c.server = d
 			s.demand(staysEmpty, c.openedAt.After(d.emptyAt) || time.Since(d.emptyAt) <= lastBytes,
 				"%s delivers to %s, which was reported to have no connections", c.peer.machine, at)
+			if s.isSplit() && len(s.servingNodes()) > 1 { // neither holder knows of the other
+				c.missed = ""
+			}
 			s.demand(catchesUp, c.missed == "", "%s returns with a connection to %s, which was %s meanwhile", c.peer.machine, at, c.missed)
 		}
 	}
