@@ -34,6 +34,7 @@ type record struct {
 	survived  int  // failures of the holder that it was promised to outlast, and did
 	moves     int  // the same for planned moves
 	orphaned  bool // its draining node has lost the holder, and resets it within seconds
+	stranded  bool // see isStranded
 	last      event
 	protected bool  // before the last event, as the cluster said
 	err       error // what the client saw after it; nil: the connection was kept
@@ -114,10 +115,16 @@ const (
 
 // lossException returns why the manual allows the connection's last event to end it, if it does.
 func (t Topology) lossException(c *record) string {
-	if e := c.last; !c.protected && c.client.onNode() && e.to == t.clientNode && e.from != e.to {
+	if e := c.last; !c.protected && (c.stranded || c.client.onNode() && e.to == t.clientNode && e.from != e.to) {
 		return exceptSuccessor
 	}
 	return ""
+}
+
+// isStranded reports whether a UDP flow has stayed on a draining node while the address has gone to its
+// client's. Its loss may then show only some seconds after the move.
+func (t Topology) isStranded(c *record) bool {
+	return c.network == "udp" && c.node != c.last.to && t.lossException(c) != ""
 }
 
 // silenceException returns why the manual allows that the client is not told of a loss, if it does.
@@ -126,7 +133,7 @@ func (t Topology) silenceException(c *record) string {
 	moves := e.from != e.to && (e.from == t.clientNode || e.to == t.clientNode)
 	endsDrain := e.fault.endsNode() && c.node == t.clientNode
 	switch {
-	case c.client.onNode() && (moves || endsDrain):
+	case c.client.onNode() && (moves || endsDrain || c.stranded):
 		return exceptOnNode
 	case !c.reader:
 	case c.network == "udp":

@@ -32,6 +32,7 @@ func TestJudge(t *testing.T) {
 		"a young reader":       {record{stream: reader, opened: now, last: cut, err: timeout}, 0, []breach{{4, exceptYoung}}},
 		"a young sender":       {record{opened: now, last: cut, err: timeout}, 0, []breach{{4, ""}}},
 		"on the successor":     {record{stream: local, last: move, err: io.EOF}, 0, []breach{{2, exceptSuccessor}}},
+		"there, and later":     {record{stream: local, stranded: true, err: timeout}, 0, []breach{{2, exceptSuccessor}, {4, exceptOnNode}}},
 		"there, but protected": {record{stream: local, last: move, protected: true, err: io.EOF}, 0, []breach{{2, ""}}},
 	} {
 		if got := (Topology{clientNode: 1}).judge(&c.record, &record{passed: c.control}); !slices.Equal(got, c.want) {

@@ -205,6 +205,7 @@ func (r *run) check(e event, happen func() error) error {
 			err := c.outlast(ctx, over)
 			<-over
 			c.note(err)
+			c.stranded = r.isStranded(c.record)
 		})
 	}
 	err = happen()
