@@ -14,9 +14,9 @@ import (
 // reloadsAlone implements hooks.reloadsAlone. Local keywords and certificates need no agreement.
 // Outside fallback nothing can be forced, and the node may not even know the shared settings, so it
 // is enough that the file says the same about them as when it was last read.
-func (m *member) reloadsAlone(plan *config.Plan, differs bool) bool {
+func (m *member) reloadsAlone(plan *config.Plan, differs, failed bool) bool {
 	s := m.standing()
-	if s.verdict(jobReload) != kept {
+	if !failed && s.verdict(jobReload) != kept {
 		return false
 	}
 	return !differs || s.verdict(jobForce) == refused && len(config.Differences(m.filePlan().View, plan.View)) == 0

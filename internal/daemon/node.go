@@ -59,8 +59,8 @@ type hooks struct {
 	// reloading gets the local settings of a reloaded file before anything is applied, and may refuse it.
 	reloading func(*config.Local) error
 	// reloadsAlone reports whether a reload is to leave the state as it is, for lack of a quorum.
-	// differs says that the file would change shared settings.
-	reloadsAlone func(plan *config.Plan, differs bool) bool
+	// differs says that the file would change shared settings, and failed that its proposal has got nowhere.
+	reloadsAlone func(plan *config.Plan, differs, failed bool) bool
 	// reloaded gets the plan of a reloaded file and the settings before it. It returns the change
 	// to the local settings, the keywords that need a restart, and notes for the requester.
 	reloaded func(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string)
@@ -75,7 +75,7 @@ var noHooks = hooks{
 	dropPorts:    func([]vip.Port) {},
 	configured:   func(error) {},
 	reloading:    func(*config.Local) error { return nil },
-	reloadsAlone: func(*config.Plan, bool) bool { return false },
+	reloadsAlone: func(*config.Plan, bool, bool) bool { return false },
 	reloaded: func(*config.Plan, *state.View) (func(*config.Local), []string, []string) {
 		return func(*config.Local) {}, nil, nil
 	},

@@ -148,15 +148,18 @@ func (d *daemon) mergeFile(ctx context.Context, by string, file reload.Input, fo
 			return nil, err
 		}
 		differs, local := slices.ContainsFunc(ops, changesSettings), d.applyReload(plan, file.Complete)
-		if d.hooks.reloadsAlone(plan, differs) {
+		alone := d.hooks.reloadsAlone(plan, differs, false)
+		if !alone {
+			err = d.Change(ctx, by, ops, local, forced)
+			// The quorum may only just have gone, or this node alone may be cut off from the leader.
+			lost, failed := errors.AsType[*cluster.ProposeError](err)
+			alone = failed && (!differs || lost.Outcome == cluster.NotApplied && d.hooks.reloadsAlone(plan, differs, true))
+		}
+		if alone {
 			if differs {
 				notes = []string{"no quorum: only this node's own keywords were reloaded; the shared settings stay as they are"}
 			}
 			return notes, d.Change(ctx, by, nil, local, forced)
-		}
-		err = d.Change(ctx, by, ops, local, forced)
-		if _, lost := errors.AsType[*cluster.ProposeError](err); lost && !differs { // the quorum has only just gone
-			return nil, d.Change(ctx, by, nil, local, forced)
 		}
 		if err == nil || d.state.View().SeedSum() == now.View.SeedSum() {
 			return nil, err
