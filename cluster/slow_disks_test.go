@@ -52,8 +52,10 @@ func TestACampaignEndsWhenItIsLost(t *testing.T) {
 		time.Sleep(500 * ms)
 		disks[candidate].slow(0)
 		time.Sleep(time.Second)
-		c.kill(holder)
 		c.kill((holder + 2) % 3)
+		// Waiting for its end would let raft's own timer begin a pre-vote, during which no election starts.
+		c.nodes[holder].stop()
+		time.Sleep(50 * ms)
 
 		core := c.nodes[candidate].Transfers.core.Load()
 		term := core.raft.CurrentTerm()
