@@ -183,7 +183,7 @@ func TestSingleDatagramsEvictNoTwoWayFlow(t *testing.T) {
 		loops, connMax, ports, twoWay int
 		stalls                        bool
 	}{
-		{name: "loops with many two-way flows", loops: 4, connMax: 128, twoWay: 124},
+		{name: "loops with many two-way flows", loops: 4, connMax: 128, twoWay: 120}, // the eviction of a surplus must leave one other flow per loop
 		{name: "conn_max, one loop at a time", loops: 2, connMax: 290, twoWay: 200, stalls: true},
 		{name: "local ports, one loop at a time", loops: 2, connMax: 1000, ports: 256, twoWay: 134, stalls: true},
 	} {
