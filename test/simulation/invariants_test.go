@@ -275,6 +275,10 @@ func (s *site) missesPrimary(m *machine, a netip.Addr) string {
 }
 
 func (s *site) missingCertificate() string {
+	couldRelieve := func(m *machine) bool { return m.runs() && !m.isWitness() && m.hasWorkingDisk() }
+	if s.is("acme") && !s.any(couldRelieve) && s.any(func(m *machine) bool { return m.runs() && m.isWitness() && m.status().Leader == m.status().Self }) {
+		return ""
+	}
 	for _, m := range s.entries(virtual[0]) {
 		if s.is("acme") && s.ca.failing == "" && m.canStoreChanges() && m.isSound() && (!s.is("anycast") || m.hearsLeader()) && !s.hasCertificate(m) {
 			return m.name + " has no valid certificate"

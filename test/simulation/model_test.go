@@ -225,7 +225,7 @@ func (s *site) deadline() time.Time {
 // status is a part of `cluster json`.
 type status struct {
 	Quorum, Settled bool
-	Leader          string
+	Self, Leader    string
 	Voters          int
 	Members         []row
 	UpgradeWaits    string `json:"upgrade_waits"`
