@@ -58,6 +58,20 @@ type progress struct {
 	err      error         // of the last run
 	spent    time.Duration // on takes without success; a lapse of the lease does not reset it
 	pause    time.Duration // a failing standby's last pause between two checks
+	retryAt  time.Time     // when that pause ends; zero if none has begun since the last result
+}
+
+// setResult records the outcome of a run.
+func (p *progress) setResult(err error) { p.err, p.retryAt = err, time.Time{} }
+
+// untilRetry returns how long a standby still pauses after its last failure. A term in which no run
+// has ended neither restarts nor doubles the pause.
+func (p *progress) untilRetry() time.Duration {
+	if p.retryAt.IsZero() {
+		p.pause = min(max(2*p.pause, firstStandbyRetry), standbyRetry)
+		p.retryAt = time.Now().Add(p.pause)
+	}
+	return time.Until(p.retryAt)
 }
 
 // Status is how far a Mover has come.

@@ -234,3 +234,17 @@ func TestLapseAfterAFailedCheckImpairsNoHolder(t *testing.T) {
 		b.is(false, true, 1)
 	}, "a")
 }
+
+func TestTermWithoutAResultDoesNotPostponeTheCheck(t *testing.T) {
+	for lease, want := range map[time.Duration]string{time.Second: "20s check a 0", 15 * time.Second: "25s check a 0"} {
+		onBench(t, func(b *bench) {
+			b.answer("check a", errors.New("no route"))
+			b.expect(10*time.Second, "5s check a 0")
+			b.answer("check a", errElsewhere)
+			b.answer("take a", errHangs)
+			b.SetLease(1, time.Now().Add(lease))
+			b.expect(time.Minute, "10s take a 1", fmt.Sprint(10*time.Second+lease, " killed"), want)
+			b.is(false, false, 0)
+		}, "a")
+	}
+}

@@ -98,7 +98,7 @@ func (w worker) tryTake(ctx context.Context, term uint64, began time.Time) bool 
 		return true
 	}
 	w.log.Warn("taking the address failed", "term", term, "err", err)
-	w.record(func(p *progress, c *Counts) { p.err = err; c.FailedTakes++ })
+	w.record(func(p *progress, c *Counts) { p.setResult(err); c.FailedTakes++ })
 	brief, cancel := context.WithTimeout(ctx, retryFor)
 	defer cancel()
 	if w.program(brief, actionCheck, w.address, term) == nil {
@@ -130,7 +130,7 @@ func (w worker) runTake(ctx context.Context, term uint64, due time.Time) error {
 func (w worker) impair(term uint64, err error) {
 	if p := w.known(); !p.failing || !p.unproven {
 		w.log.Error("the provider has not moved the address: another node should try", "term", term, "err", err)
-		w.record(func(p *progress, _ *Counts) { p.failing, p.unproven, p.err = true, true, err })
+		w.record(func(p *progress, _ *Counts) { p.setResult(err); p.failing, p.unproven = true, true })
 	}
 }
 
@@ -150,8 +150,7 @@ func (w worker) standBy(ctx context.Context, pause time.Duration) {
 	for ; ; pause = standbyCheck {
 		w.record(func(p *progress, _ *Counts) {
 			if p.err != nil {
-				p.pause = min(max(2*p.pause, firstStandbyRetry), standbyRetry)
-				pause = p.pause
+				pause = p.untilRetry()
 			} else if !p.unproven {
 				p.pause = 0
 			}
@@ -170,11 +169,12 @@ func (w worker) check(ctx context.Context, term uint64) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err == nil, errors.Is(err, errElsewhere):
-		w.record(func(p *progress, _ *Counts) { p.err, p.failing, p.spent = nil, false, 0 })
+		w.record(func(p *progress, _ *Counts) { p.setResult(nil); p.failing, p.spent = false, 0 })
 	default:
 		w.log.Warn("the provider does not say where the address is", "err", err)
 		w.record(func(p *progress, c *Counts) {
-			p.err, p.failing = err, !p.taken && (p.failing || time.Since(p.lostAt) > resumeWithin)
+			p.setResult(err)
+			p.failing = !p.taken && (p.failing || time.Since(p.lostAt) > resumeWithin)
 			c.FailedChecks++
 		})
 	}
