@@ -403,7 +403,15 @@ func TestARestoreOfTheCurrentRevisionWhoseKeyIsLost(t *testing.T) {
 		w.revises("cluster restore $DIR/readable", noUpload, "restored")
 		for _, n := range w.nodes {
 			w.await("the revision", func() bool { return strings.Contains(ask(n.daemon, "revisions show"), "a.pem") })
-			w.await("the end of the fault", func() bool { return !strings.Contains(ask(n.daemon, "cluster"), "a.pem") })
+			w.await("the end of the fault", func() bool {
+				for line := range strings.Lines(ask(n.daemon, "cluster")) {
+					// The fault may remain as the reason for the last move.
+					if strings.Contains(line, "a.pem") && !strings.HasPrefix(line, "moves ") {
+						return false
+					}
+				}
+				return true
+			})
 		}
 	})
 }
