@@ -24,7 +24,7 @@ func (c *checks) openLists() {
 	add(c.View.Global.ControlACL, false)
 	for _, s := range c.View.Services {
 		ipv6 := slices.ContainsFunc((&setting{Service: s, all: c}).listeners(), c.hasIPv6Clients)
-		for _, l := range admissionLists(s) {
+		for _, l := range s.AdmissionLists() {
 			add(l, ipv6)
 		}
 	}
@@ -33,29 +33,6 @@ func (c *checks) openLists() {
 			c.addIdleGuard(c.positions[listPosition(l)], fmt.Sprintf("access list %v: %s", l, what))
 		}
 	}
-}
-
-// DecidesAdmission reports whether a list decides who may use a service, a server or the control port, or
-// who is exempt from limits or maintenance.
-func DecidesAdmission(v *state.View, l state.List) bool {
-	return v.Global.ControlACL == l || slices.ContainsFunc(v.Services, func(s *state.Service) bool {
-		return slices.Contains(admissionLists(s), l) || s.ClientLimits.Exempt == l || s.HTTP.Maintenance.Except == l ||
-			slices.ContainsFunc(s.Servers, func(srv state.Server) bool { return srv.ACL == l })
-	})
-}
-
-// admissionLists returns the lists that decide whom s serves, or believes about a client's address.
-func admissionLists(s *state.Service) []state.List {
-	all := []state.List{s.ClientACL}
-	if !s.ProxyIn.None() {
-		all = append(all, s.ProxyIn)
-	}
-	for _, r := range s.Restrictions {
-		if r.Kind == state.RestrictACL {
-			all = append(all, r.List())
-		}
-	}
-	return all
 }
 
 func whyOpen(list *state.ACL, seesIPv6 bool) string {

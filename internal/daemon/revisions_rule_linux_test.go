@@ -211,6 +211,18 @@ func TestEmptyingAListWarnsIfItIsInUse(t *testing.T) {
 	}
 }
 
+func TestEmptyingTheListOfMaintenanceIsRefused(t *testing.T) {
+	inWorld(t, single, false, func(w *world) {
+		w.writeFile("acl 1 permit 192.0.2.7 / http")
+		w.works("reload")
+		w.works("maintenance except 1")
+		for _, file := range []string{"http / maintenance except 1", "http"} {
+			w.writeFile(file)
+			w.revises("reload", noUpload, "error:", "needs an access list with entries")
+		}
+	})
+}
+
 func TestTheHookIgnoresAnotherTypeOfKey(t *testing.T) {
 	inWorld(t, single, false, func(w *world) {
 		w.changeOver()

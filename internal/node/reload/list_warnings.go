@@ -33,7 +33,7 @@ func ListWarnings(before, after *state.View) (warnings []string) {
 		case is == nil && read != nil && slices.Equal(read.Entries, was.Entries):
 		case is == nil:
 			warnings = append(warnings, fmt.Sprintf("access list %v is removed, and no other list gets what commands have changed in it: %s", l, entryChanges(l, read, was)))
-		case len(is.Entries) == 0 && read != nil && slices.Equal(read.Entries, was.Entries) && !config.DecidesAdmission(after, l):
+		case len(is.Entries) == 0 && read != nil && slices.Equal(read.Entries, was.Entries) && !after.OpensWhenEmpty(l):
 		case admitsUnlisted(is) && !admitsUnlisted(was):
 			warnings = append(warnings, fmt.Sprintf("access list %v now permits every client that no entry matches, "+
 				"because it no longer ends with a permit or with a deny of all addresses", l))

@@ -190,16 +190,7 @@ func (s *Service) Shed() *state.Service {
 	cfg := *s.config.Load()
 	cfg.Service = new(*cfg.Service)
 	cfg.Files = nil
-	named := []state.List{cfg.ClientACL, cfg.ProxyIn, cfg.ClientLimits.Exempt, cfg.HTTP.ClientFrom.Proxies, cfg.HTTP.Maintenance.Except}
-	for slot := range cfg.allSlots() {
-		named = append(named, slot.acl)
-	}
-	for _, r := range cfg.Restrictions {
-		if r.Kind == state.RestrictACL {
-			named = append(named, r.List())
-		}
-	}
-	cfg.acls = cfg.acls.Only(named)
+	cfg.acls = cfg.acls.Only(cfg.Lists())
 	s.config.Store(&cfg)
 	s.affinity.Shed(cfg.Service)
 	return cfg.Service

@@ -1,0 +1,39 @@
+package state
+
+import "slices"
+
+// AdmissionLists returns the lists that decide whom s serves, or whose PROXY header it believes.
+func (s *Service) AdmissionLists() []List {
+	all := []List{s.ClientACL}
+	if !s.ProxyIn.None() {
+		all = append(all, s.ProxyIn)
+	}
+	for _, r := range s.Restrictions {
+		if r.Kind == RestrictACL {
+			all = append(all, r.List())
+		}
+	}
+	return all
+}
+
+// Lists returns all access lists that s names. It may contain duplicates and NoList.
+func (s *Service) Lists() []List {
+	return append(s.listsOpenWhenEmpty(), s.HTTP.ClientFrom.Proxies, s.HTTP.Maintenance.Except)
+}
+
+// listsOpenWhenEmpty leaves out the list of client_from, which trusts nobody when it is empty, and
+// that of maintenance, which must have entries.
+func (s *Service) listsOpenWhenEmpty() []List {
+	all := append(s.AdmissionLists(), s.ClientLimits.Exempt)
+	for i := range s.Servers {
+		all = append(all, s.Servers[i].ACL)
+	}
+	return all
+}
+
+// OpensWhenEmpty reports whether emptying l lets everybody use a service, a server or the control
+// port, or exempts everybody from the client limits.
+func (v *View) OpensWhenEmpty(l List) bool {
+	return v.Global.ControlACL == l ||
+		slices.ContainsFunc(v.Services, func(s *Service) bool { return slices.Contains(s.listsOpenWhenEmpty(), l) })
+}
