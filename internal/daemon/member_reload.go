@@ -11,15 +11,14 @@ import (
 	"pen/state"
 )
 
-// reloadsAlone implements hooks.reloadsAlone. Local keywords and certificates need no agreement.
-// Outside fallback nothing can be forced, and the node may not even know the shared settings, so it
-// is enough that the file says the same about them as when it was last read.
-func (m *member) reloadsAlone(plan *config.Plan, differs, failed bool) bool {
-	s := m.standing()
-	if !failed && s.verdict(jobReload) != kept {
-		return false
-	}
-	return !differs || s.verdict(jobForce) == refused && len(config.Differences(m.filePlan().View, plan.View)) == 0
+// lacksQuorum implements hooks.lacksQuorum.
+func (m *member) lacksQuorum() bool { return m.standing().verdict(jobReload) == kept }
+
+// maySkipShared implements hooks.maySkipShared. Outside fallback nothing can be forced, and the node
+// may not even know the shared settings, so it is enough that the file says the same about them as
+// when it was last read.
+func (m *member) maySkipShared(plan *config.Plan) bool {
+	return m.standing().verdict(jobForce) == refused && len(config.Differences(m.filePlan().View, plan.View)) == 0
 }
 
 // applyReloadedFile applies a reload's changes to peers, preempt, timing, the virtual addresses and

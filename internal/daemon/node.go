@@ -58,9 +58,11 @@ type hooks struct {
 	configured func(error)
 	// reloading gets the local settings of a reloaded file before anything is applied, and may refuse it.
 	reloading func(*config.Local) error
-	// reloadsAlone reports whether a reload is to leave the state as it is, for lack of a quorum.
-	// differs says that the file would change shared settings, and failed that its proposal has got nowhere.
-	reloadsAlone func(plan *config.Plan, differs, failed bool) bool
+	// lacksQuorum reports whether a reload cannot change the state now.
+	lacksQuorum func() bool
+	// maySkipShared reports whether such a reload may apply the local keywords and certificates
+	// although the file differs from the shared settings.
+	maySkipShared func(*config.Plan) bool
 	// reloaded gets the plan of a reloaded file and the settings before it. It returns the change
 	// to the local settings, the keywords that need a restart, and notes for the requester.
 	reloaded func(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string)
@@ -68,14 +70,15 @@ type hooks struct {
 
 // noHooks do nothing.
 var noHooks = hooks{
-	beforeDrop:   func(*state.View) {},
-	afterDrop:    func(*config.Local) (func() error, error) { return func() error { return nil }, nil },
-	catchUp:      func(context.Context) {},
-	tryOnNodes:   func(context.Context, state.Command, preflight.Verdict) []preflight.NodeVerdict { return nil },
-	dropPorts:    func([]vip.Port) {},
-	configured:   func(error) {},
-	reloading:    func(*config.Local) error { return nil },
-	reloadsAlone: func(*config.Plan, bool, bool) bool { return false },
+	beforeDrop:    func(*state.View) {},
+	afterDrop:     func(*config.Local) (func() error, error) { return func() error { return nil }, nil },
+	catchUp:       func(context.Context) {},
+	tryOnNodes:    func(context.Context, state.Command, preflight.Verdict) []preflight.NodeVerdict { return nil },
+	dropPorts:     func([]vip.Port) {},
+	configured:    func(error) {},
+	reloading:     func(*config.Local) error { return nil },
+	lacksQuorum:   func() bool { return false },
+	maySkipShared: func(*config.Plan) bool { return false },
 	reloaded: func(*config.Plan, *state.View) (func(*config.Local), []string, []string) {
 		return func(*config.Local) {}, nil, nil
 	},

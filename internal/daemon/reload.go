@@ -148,12 +148,12 @@ func (d *daemon) mergeFile(ctx context.Context, by string, file reload.Input, fo
 			return nil, err
 		}
 		differs, local := slices.ContainsFunc(ops, changesSettings), d.applyReload(plan, file.Complete)
-		alone := d.hooks.reloadsAlone(plan, differs, false)
+		alone := d.hooks.lacksQuorum() && (!differs || d.hooks.maySkipShared(plan))
 		if !alone {
 			err = d.Change(ctx, by, ops, local, forced)
 			// The quorum may only just have gone, or this node alone may be cut off from the leader.
 			lost, failed := errors.AsType[*cluster.ProposeError](err)
-			alone = failed && (!differs || lost.Outcome == cluster.NotApplied && d.hooks.reloadsAlone(plan, differs, true))
+			alone = failed && (!differs || lost.Outcome == cluster.NotApplied && d.hooks.maySkipShared(plan))
 		}
 		if alone {
 			if differs {
