@@ -13,6 +13,7 @@ import (
 
 	"pen/cluster"
 	"pen/internal/base/wait"
+	"pen/internal/node/holder"
 	"pen/internal/node/records"
 	"pen/proxy"
 )
@@ -121,7 +122,7 @@ func (d *Drainer) Prepare(ctx context.Context, successor cluster.ID) error {
 // gives the term a moment to begin: one that began after Prepare would lose its clients. The wait
 // outlasts one of the polls by which a drained leader learns that it may take them after all.
 func (d *Drainer) awaitOwnTerm(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, d.cfg.grantTime()*3/4)
+	ctx, cancel := context.WithTimeout(ctx, holder.EligibilityPoll(d.cfg.HeartbeatTimeout())*3/2)
 	defer cancel()
 	_ = wait.Until(ctx, time.Millisecond, func() bool { return d.cfg.Role().Holds() || d.forwarder.expected().From.IsZero() })
 	return d.cfg.Role().Holds()

@@ -97,6 +97,9 @@ func (v *Holder) Run(ctx context.Context) {
 	}
 }
 
+// EligibilityPoll returns how often a leader without the addresses checks whether it may take them.
+func EligibilityPoll(heartbeatTimeout time.Duration) time.Duration { return heartbeatTimeout / 4 }
+
 // awaitTerm waits until this node may take the addresses, and returns the term. It returns false
 // when ctx ends first, or a drain that has followed a suspension.
 // silent reports whether this node has stopped attracting traffic.
@@ -117,7 +120,7 @@ func (v *Holder) awaitTerm(ctx context.Context, silent func(AnnouncerState) bool
 		}
 		var look <-chan time.Time
 		if l.Valid || !v.Suspension().IsZero() { // poll: Changed signals neither Eligible nor the time
-			look = time.After(v.HeartbeatTimeout() / 4)
+			look = time.After(EligibilityPoll(v.HeartbeatTimeout()))
 		}
 		select {
 		case <-ctx.Done():
