@@ -328,7 +328,10 @@ func (d *viewDraft) visits(o Visits) error {
 	}
 	for _, s := range d.view.Services {
 		if s.ID == o.Service {
-			d.effects = append(d.effects, effect{table: s.clients, visits: o.Clients, servers: len(s.Servers), newestWins: d.view.Level() >= 3})
+			d.effects = append(d.effects, effect{
+				table: s.clients, visits: o.Clients, servers: len(s.Servers),
+				newestWins: d.view.Level() >= 3, overtakenSince: d.overtakenSince(),
+			})
 			return nil
 		}
 	}

@@ -31,3 +31,36 @@ func TestALateVisitDoesNotReplaceTheServer(t *testing.T) {
 		visit(20_000, 0, 0, 0)
 	}
 }
+
+// A batch that a short cut has delayed arrives after the successor has served the same client.
+func TestAnOvertakenBatchReplacesOnlyOlderChoices(t *testing.T) {
+	for name, c := range map[string]struct {
+		level       Level
+		first       Visit // applied at 10.9 s
+		delayedFrom Time
+		want        int
+	}{
+		"in the same second":   {8, Visit{Server: 0}, 10_500, 0},
+		"in the second before": {8, Visit{Server: 0}, 9_900, 0},
+		"delayed for long":     {8, Visit{Server: 0, Ago: 3}, 5_000, 0},
+		"an older choice":      {8, Visit{Server: 0, Ago: 1}, 10_500, 1},
+		"no choice":            {8, Visit{Server: None}, 10_500, 1},
+		"concurrent proposals": {8, Visit{Server: 0}, 10_890, 1},
+		"as in 1.5.0":          {7, Visit{Server: 0}, 10_500, 1},
+	} {
+		m := New()
+		apply := func(now Time, ops ...Op) {
+			if r := m.Apply(Command{Time: now, Ops: ops}); r.Err != nil {
+				t.Fatal(r.Err)
+			}
+		}
+		apply(1000, SetLevel{Level: c.level}, SetServer{Index: 1, Fields: FieldPort, Server: Server{Port: 80}})
+		s := m.View().Service("")
+		c.first.Client = client(2)
+		apply(10_900, Visits{Service: s.ID, Clients: []Visit{c.first}})
+		apply(c.delayedFrom, Visits{Service: s.ID, Clients: []Visit{{Client: client(2), Server: 1}}})
+		if e, _ := s.Clients().Lookup(client(2)); e.Server != c.want {
+			t.Errorf("%s: server %d, want %d", name, e.Server, c.want)
+		}
+	}
+}

@@ -144,6 +144,7 @@ func (v *View) Preview(c Command) (*View, error) {
 type viewDraft struct {
 	view           View
 	dryRun         bool // nothing that is shared may be touched
+	proposedAt     Time // the time of the command
 	changed        bool
 	copied         map[string]bool // services that are already copies
 	clipped        [ACLs]bool      // lists whose spare capacity was clipped, for a dry run
@@ -165,7 +166,8 @@ type effect struct {
 	forget   map[int]Time // or forget the clients of these servers, see forgetClients
 	shares   []int        // or rebalance
 
-	newestWins bool // the visit with the latest time, not the one applied last, sets the server
+	newestWins     bool // the visit with the latest time, not the one applied last, sets the server
+	overtakenSince Time // see viewDraft.overtakenSince
 }
 
 func (e effect) do(now Time, rest func()) {
@@ -193,6 +195,9 @@ func (e effect) do(now Time, rest func()) {
 			if v.Server >= e.servers {
 				v.Server = None
 			}
+			if e.overtakenSince != 0 && e.table.supersedes(v, e.overtakenSince) {
+				v.Server = KeepServer
+			}
 			e.table.visit(v, now)
 		}
 	}
@@ -206,7 +211,7 @@ func newDraft(v *View, c Command, dry bool) (*viewDraft, error) {
 	if c.Time > maxTime {
 		return nil, fmt.Errorf("time %d is beyond %d", c.Time, maxTime)
 	}
-	d := &viewDraft{view: *v, dryRun: dry}
+	d := &viewDraft{view: *v, dryRun: dry, proposedAt: c.Time}
 	d.view.Index++
 	d.view.Time = max(v.Time, c.Time)
 	for i, o := range c.Ops {

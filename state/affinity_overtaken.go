@@ -1,0 +1,23 @@
+package state
+
+// A short cut can delay a holder's last batch until its successor has served the same clients.
+// Applied as it is, the batch would move them a second time.
+
+// overtakenAfter is by how much a command must be older than the state to count as overtaken.
+// Proposals that are merely concurrent differ by less.
+const overtakenAfter Time = 100
+
+// overtakenSince returns the time of the command if a later one was applied first, and otherwise 0.
+func (d *viewDraft) overtakenSince() Time {
+	if d.view.Level() < 8 || d.view.Time-d.proposedAt <= overtakenAfter {
+		return 0
+	}
+	return d.proposedAt
+}
+
+// supersedes reports whether t has a server for the client that is no older than v, a visit that
+// was proposed at that time. The table wins a tie: it counts in seconds, and a takeover needs less.
+func (t *Table) supersedes(v Visit, proposedAt Time) bool {
+	e, ok := t.Lookup(v.Client)
+	return ok && e.Server != None && e.Used/1000 >= proposedAt/1000-Time(v.Ago)
+}
