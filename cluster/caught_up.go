@@ -86,6 +86,7 @@ func (w *leaderWatch) catchUp(ctx context.Context, c *raftCore) bool {
 		}
 	})
 	w.replica.setCaughtUp()
+	w.replica.fsm.progress.Send() // for commitNotifyLoop: a barrier never reaches the state machine
 	w.core.announce()
 	return true
 }

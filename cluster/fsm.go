@@ -27,7 +27,7 @@ type fsm struct {
 	grown      wait.Signal  // see needsSnapshot
 
 	applied  atomic.Uint64  // the log index; raft writes it from one goroutine
-	progress wait.Broadcast // when applied grows
+	progress wait.Broadcast // when applied grows, or a node may have caught up
 
 	// addressesAt is the state.Time of the newest command that set a server's address, or that of
 	// the snapshot, which may contain one.
