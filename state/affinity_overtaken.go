@@ -1,5 +1,7 @@
 package state
 
+import "slices"
+
 // A short cut can delay a holder's last batch until its successor has served the same clients.
 // Applied as it is, the batch would move them a second time.
 
@@ -13,6 +15,21 @@ func (d *viewDraft) overtakenSince() Time {
 		return 0
 	}
 	return d.proposedAt
+}
+
+// keepLaterChoices returns a copy of visits in which the superseded ones name no server. It must run
+// before any is applied, or a client's first visit in the batch would supersede its second.
+func (t *Table) keepLaterChoices(visits []Visit, proposedAt Time, rest func()) []Visit {
+	visits = slices.Clone(visits)
+	for i, v := range visits {
+		if rest != nil && (i+1)%visitsAtOnce == 0 {
+			rest()
+		}
+		if t.supersedes(v, proposedAt) {
+			visits[i].Server = KeepServer
+		}
+	}
+	return visits
 }
 
 // supersedes reports whether t has a server for the client that is no older than v, a visit that

@@ -58,7 +58,8 @@ func TestAnOvertakenBatchReplacesOnlyOlderChoices(t *testing.T) {
 		s := m.View().Service("")
 		c.first.Client = client(2)
 		apply(10_900, Visits{Service: s.ID, Clients: []Visit{c.first}})
-		apply(c.delayedFrom, Visits{Service: s.ID, Clients: []Visit{{Client: client(2), Server: 1}}})
+		deferred := Visit{Client: client(2), Server: KeepServer} // must not count as a later choice
+		apply(c.delayedFrom, Visits{Service: s.ID, Clients: []Visit{deferred, {Client: client(2), Server: 1}}})
 		if e, _ := s.Clients().Lookup(client(2)); e.Server != c.want {
 			t.Errorf("%s: server %d, want %d", name, e.Server, c.want)
 		}

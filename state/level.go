@@ -34,7 +34,8 @@ import (
 // Level 7 adds on_down_after, retries, single_primary, client_from, request_rate and ssl_crl_file.
 // It also adds $client_cert_dn, and for ACME wildcards, dns-01 and external account binding.
 //
-// Level 8 has what is stored from 1.6.0 on.
+// Level 8 has what is stored from 1.6.0 on. A batch of visits that a later command has overtaken
+// replaces only older choices.
 type Level uint32
 
 // SetLevel raises the level; a lower one changes nothing. The proposer must make sure that all

@@ -185,6 +185,9 @@ func (e effect) do(now Time, rest func()) {
 	if e.clear {
 		e.table.clear(now, e.tracking)
 	}
+	if e.overtakenSince != 0 {
+		e.visits = e.table.keepLaterChoices(e.visits, e.overtakenSince, rest)
+	}
 	e.table.newestWins = e.newestWins
 	for visits := range slices.Chunk(e.visits, visitsAtOnce) {
 		if rest != nil && len(e.visits) > visitsAtOnce {
@@ -194,9 +197,6 @@ func (e effect) do(now Time, rest func()) {
 		for _, v := range visits {
 			if v.Server >= e.servers {
 				v.Server = None
-			}
-			if e.overtakenSince != 0 && e.table.supersedes(v, e.overtakenSince) {
-				v.Server = KeepServer
 			}
 			e.table.visit(v, now)
 		}
