@@ -81,13 +81,19 @@ func (s *site) judgeHolding() {
 // judgeTake is called when m begins to answer. A drained node may only finish a move that was under
 // way, resume as the last holder, or serve where the provider still sends the clients.
 func (s *site) judgeTake(m *machine) {
-	excused := time.Since(m.drainedAt) <= s.moveGap() || s.lastHolder == m.process || s.provider[virtual[0]] == m
+	excused := time.Since(m.drainedAt) <= s.moveGap() || s.isLastKnownHolder(m.process) || s.provider[virtual[0]] == m
 	s.demand(staysDrained, m.drained != yes || excused, "%s is drained, and takes the addresses", m)
 	if last := s.lastHolder; last != nil && last != m.process && !s.is("anycast") {
 		getsClients := s.is("exec") && s.provider[virtual[0]] == m
 		s.demand(goesOn, getsClients || last.mayBeReplaced(), "%s takes the addresses, although %s could go on", m, last.machine)
 	}
-	s.lastHolder = m.process
+	s.lastHolder, s.holderBefore = m.process, s.lastHolder
+}
+
+// isLastKnownHolder reports whether p has held last, or its successor has died before it could tell anybody.
+func (s *site) isLastKnownHolder(p *process) bool {
+	last := s.lastHolder
+	return last == p || s.holderBefore == p && last.dead && last.answeredAt.Sub(last.since) < 10*latency
 }
 
 // mayBeReplaced reports whether there has been a reason for a move since shortly before p last answered.

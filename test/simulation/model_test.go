@@ -29,10 +29,11 @@ type memory struct {
 	playedAt  time.Time // of the last line
 	servedAt  time.Time
 
-	slowestSync time.Duration // of any disk so far
-	incumbent   *machine      // the last to answer, while it has no reason to stop
-	answeredAt  time.Time
-	lastHolder  *process
+	slowestSync  time.Duration // of any disk so far
+	incumbent    *machine      // the last to answer, while it has no reason to stop
+	answeredAt   time.Time
+	lastHolder   *process
+	holderBefore *process // the value of lastHolder before that
 }
 
 // A change is in force on a node whose reply to query contains sign.
