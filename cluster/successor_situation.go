@@ -81,5 +81,7 @@ func (t *Transfers) Claim() Claim {
 	if c == nil {
 		return Claim{}
 	}
+	t.deciding.Lock()
+	defer t.deciding.Unlock()
 	return t.situation(c).Claim()
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -45,6 +46,7 @@ type Transfers struct {
 	pairEvidence func() PeerEvidence // Fallback.PeerEvidence
 
 	active        atomic.Bool               // one is in progress
+	deciding      sync.Mutex                // see decide
 	exiting       atomic.Bool               // see Node.TransferBeforeExit
 	release       guarded[election.Release] // of the current or last one
 	policy        transferPolicy            // of the automatic ones
@@ -244,10 +246,9 @@ func (t *Transfers) runTransfer(ctx context.Context, c *raftCore, plan transferP
 			return err
 		}
 	}
-	if plan.needless != nil && plan.needless() {
-		return errCalledOff
-	}
-	switch err := t.endLease(ctx, c, w); {
+	switch err := t.endLease(ctx, c, plan, w); {
+	case errors.Is(err, errCalledOff):
+		return err
 	case err != nil && plan.raftBlocked:
 		return err // this node is stopping
 	case err != nil:
@@ -296,14 +297,27 @@ func (t *Transfers) electWithoutRaft(c *raftCore, w election.Release) {
 
 // endLease ends the lease for a transfer, and waits until this node has stopped answering for the
 // address or the lease would have expired.
-func (t *Transfers) endLease(ctx context.Context, c *raftCore, w election.Release) error {
-	t.release.store(w)
-	until, ok := c.elector.BeginTransfer(w.Term)
-	if !ok {
-		return nil
+func (t *Transfers) endLease(ctx context.Context, c *raftCore, plan transferPlan, w election.Release) error {
+	until, hadLease, err := t.decide(c, plan, w)
+	if !hadLease {
+		return err
 	}
 	t.core.changed.Send()
 	return c.elector.AwaitRelease(ctx, w.Term, until)
+}
+
+// decide calls the transfer off or ends the lease, in one step for Claim. A node reports its fitness
+// before its claim and reads its lease after it, so either needless sees that it has recovered, or
+// it begins no term.
+func (t *Transfers) decide(c *raftCore, plan transferPlan, w election.Release) (until time.Time, hadLease bool, _ error) {
+	t.deciding.Lock()
+	defer t.deciding.Unlock()
+	if plan.needless != nil && plan.needless() {
+		return time.Time{}, false, errCalledOff
+	}
+	t.release.store(w)
+	until, hadLease = c.elector.BeginTransfer(w.Term)
+	return until, hadLease, nil
 }
 
 // awaitOwnVote waits until fallback no longer blocks this node's vote, which the successor needs.
