@@ -110,7 +110,7 @@ func (g *guardTrial) run() {
 		}
 		reported := slices.ContainsFunc(report, func(f config.Finding) bool { return f.Idle && strings.Contains(f.What, strings.Fields(line)[0]+" has") })
 		refused := reported && !g.unreached // a parked service admits nobody
-		if g.reload(line); g.servesTwo() != reported || strict.OK() == refused {
+		if g.reload(line); g.acts(line) == reported || strict.OK() == refused {
 			g.t.Errorf("%s: it must act if, and only if, it is not reported: got %v, and with the edition %v", line, report, strict)
 		}
 	}
@@ -129,6 +129,21 @@ func (g *guardTrial) reload(line string) {
 	if reply := g.ask("reload"); strings.Contains(reply, "error") {
 		g.t.Fatalf("%s: %s", line, reply)
 	}
+}
+
+// acts reports whether the line keeps two clients from being served. A routed connection counts at its
+// target, so the listener's client_conn_max acts only if both are accepted before the first request is read.
+func (g *guardTrial) acts(line string) bool {
+	tries := 1
+	if strings.HasPrefix(line, "client_conn_max") {
+		tries = 10
+	}
+	for range tries {
+		if !g.servesTwo() {
+			return true
+		}
+	}
+	return false
 }
 
 // servesTwo reports whether two clients of one address are served at a time. They speak at most TLS 1.2,
