@@ -65,7 +65,13 @@ func TestLongerLogHandsBackToTheSurvivor(t *testing.T) {
 	must(t, old.LinkUp())
 	s.awaitStatus(t, survivor, 3*rig.Patience, "HOLDER(quorum)")
 	s.intact("after the return", set)
-	s.awaitLog(old, "the kept connections are reset")
+	// It drains instead if one of the lab's own clients was connected at the cut.
+	if !rig.Eventually(rig.Patience, func() bool {
+		log := s.Pen(old).Log()
+		return strings.Contains(log, "the kept connections are reset") || strings.Contains(log, "draining connections=")
+	}) {
+		t.Errorf("%s has neither reset nor drained its kept connections", old.Name)
+	}
 	t.Logf("the survivor had to give way: %t", strings.Contains(s.Pen(survivor).Log(), "knows more"))
 }
 
