@@ -85,8 +85,12 @@ func TestTrialsKeepTheirRules(t *testing.T) {
 					w.Connected(l.v, w.now)
 					l.open = true
 				default:
+					remembered, most := l.trial.remembered, n+2
 					for tries := 1; ; tries++ {
-						if tries > n+2 {
+						if l.trial.remembered != remembered { // see restartIfOutdated
+							most = n + 3
+						}
+						if tries > most {
 							t.Fatal("a trial of more than one round")
 						}
 						w.Failed(l.v, errors.New("refused"), w.now)
