@@ -121,10 +121,10 @@ func (t Topology) lossException(c *record) string {
 	return ""
 }
 
-// isStranded reports whether a UDP flow has stayed on a draining node while the address has gone to its
+// isStranded reports whether a connection has stayed on a draining node while the address is on its
 // client's. Its loss may then show only some seconds after the move.
 func (t Topology) isStranded(c *record) bool {
-	return c.network == "udp" && c.node != c.last.to && t.lossException(c) != ""
+	return c.last.to == t.clientNode && c.node != c.last.to && t.lossException(c) != ""
 }
 
 // silenceException returns why the manual allows that the client is not told of a loss, if it does.
