@@ -556,7 +556,8 @@ func FuzzSocketList(f *testing.F) {
 	f.Add(append([]byte{unix.AF_INET, unix.BPF_TCP_LISTEN}, make([]byte, sizeofDiagMessage)...))
 	f.Fuzz(func(t *testing.T, message []byte) {
 		l := socketList{addrs: drainAddrs, listeners: map[netip.AddrPort]bool{}}
-		l.add(message)
+		// Only the kernel sends these. It pads every attribute, and nl.ParseRouteAttr panics otherwise.
+		l.add(slices.Concat(message, make([]byte, -len(message)&(unix.NLA_ALIGNTO-1))))
 		for _, s := range l.all {
 			if !s.Local.IsValid() {
 				t.Errorf("%+v has no local address", s)
