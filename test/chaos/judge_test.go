@@ -319,7 +319,7 @@ func TestTwoMayAnswer(t *testing.T) {
 			{500 * ms, []way{{0, 1}, {1, 0}}, nil},
 			{4 * time.Second, []way{{0, gatewaySide}}, nil},
 			{4 * time.Second, []way{{0, 1}}, nil},
-			{1500 * ms, []way{{0, 1}, {1, 0}}, []span{{begin.Add(9200 * ms), begin.Add(11 * time.Second)}}},
+			{1500 * ms, []way{{0, 1}, {1, 0}}, []span{{begin.Add(9160 * ms), begin.Add(11 * time.Second)}}},
 		} {
 			cut(c.ways...)
 			time.Sleep(c.lasts)

@@ -65,9 +65,11 @@ func (w *world) setFast(fast bool) {
 	w.fast = fast
 }
 
-// both is from when on both may hold the address.
+// both is from when on both may hold the address. A node counts the silence from the last heartbeat,
+// which can precede the cut by one interval.
 func (w *world) both() time.Time {
-	if from := w.deaf.Add(w.silence()); from.After(w.apart) {
+	const interval = heartbeat / 5
+	if from := w.deaf.Add(w.silence() - interval); from.After(w.apart) {
 		return from
 	}
 	return w.apart
