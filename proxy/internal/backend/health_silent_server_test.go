@@ -282,3 +282,31 @@ func TestAGuessMovesOnlyClientsThatWaitedInVainWithoutACheck(t *testing.T) {
 		}
 	}
 }
+
+// A backup gets no trial clients, so it can stay silent until the others fail.
+func TestASilentServerThatPassesItsCheckServesWhenTheOthersAreDown(t *testing.T) {
+	for _, check := range []string{"http /", "tcp"} {
+		w := newObserved(t, 3)
+		w.backup(2, state.BackupOn, 0)
+		w.set(state.OptHealth, state.Text(check))
+		for i := range 3 {
+			w.checked(i, nil)
+		}
+		w.answers(2, time.Millisecond)
+		w.now += 10_000
+		for i := range silentClients {
+			w.waits(2, clientN(i).String())
+		}
+		w.wantTransitions("C 10.0.1.12:80 down=true " + inVain)
+		for i := range 2 {
+			w.down[i] = true
+			w.checked(i, errRefused)
+		}
+		w.now += 60_000
+		for i := range 3 { // the first is the trial client, and has no answer yet
+			w.visits(fmt.Sprint("10.9.0.", i), "C")
+		}
+		w.down[0], w.down[2] = false, true
+		w.visits("10.9.1.1", "C A")
+	}
+}

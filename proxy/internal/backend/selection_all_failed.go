@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"math"
 	"net/netip"
 
 	"pen/state"
@@ -11,7 +12,7 @@ const maxTriesAmongFailed = 2
 
 // pickAmongFailed picks a server for a client that has skipped all servers because they have
 // failed: trying costs nothing, and one may be back. It picks the client's affinity server, or else
-// the one whose failure is oldest, and reserves a connection on it. Such attempts may use only half
+// the first one by retryOrder, and reserves a connection on it. Such attempts may use only half
 // of pending_max, so that dead servers do not keep clients waiting once another one is back. If a
 // server is not skipped now, reserveRecovered decides instead.
 func (s *Service) pickAmongFailed(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) *serverSlot {
@@ -32,7 +33,7 @@ func (s *Service) pickAmongFailed(cfg *serviceConfig, sel *Selection, client net
 		case !cfg.isSkipped(v, now):
 			return s.reserveRecovered(cfg, sel, client, now) // not all have failed
 		default:
-			if failed++; best == nil || v.latestFailure() < best.server.latestFailure() {
+			if failed++; best == nil || cfg.retryOrder(v, now) < cfg.retryOrder(best.server, now) {
 				best = slot
 			}
 			if sel.origin == byMemory && sel.tries == 0 && i == int(sel.remembered) {
@@ -47,6 +48,15 @@ func (s *Service) pickAmongFailed(cfg *serviceConfig, sel *Selection, client net
 		best, failed = cfg.emergency, 1
 	}
 	return cfg.retryFailed(sel, best, failed, now)
+}
+
+// retryOrder sorts failed servers, the oldest failure first. One that is only silent and passes its
+// check precedes them all: silence is a guess, which must not cost the last server.
+func (cfg *serviceConfig) retryOrder(v *Server, now state.Time) state.Time {
+	if cfg.isSilent(v) && cfg.check != nil && v.down.Load() == nil && !cfg.isMarked(v, now) {
+		return math.MinInt64
+	}
+	return v.latestFailure()
 }
 
 // hasRoomForFailed reports whether pending_max allows another attempt on a server that has failed.
