@@ -1,6 +1,9 @@
 package state
 
-import "slices"
+import (
+	"net/netip"
+	"slices"
+)
 
 // A short cut can delay a holder's last batch until its successor has served the same clients.
 // Applied as it is, the batch would move them a second time.
@@ -25,16 +28,16 @@ func (t *Table) keepLaterChoices(visits []Visit, proposedAt Time, rest func()) [
 		if rest != nil && (i+1)%visitsAtOnce == 0 {
 			rest()
 		}
-		if t.supersedes(v, proposedAt) {
+		if _, superseded := t.ServerSince(v.Client, proposedAt-1000*Time(v.Ago)); superseded {
 			visits[i].Server = KeepServer
 		}
 	}
 	return visits
 }
 
-// supersedes reports whether t has a server for the client that is no older than v, a visit that
-// was proposed at that time. The table wins a tie: it counts in seconds, and a takeover needs less.
-func (t *Table) supersedes(v Visit, proposedAt Time) bool {
-	e, ok := t.Lookup(v.Client)
-	return ok && e.Server != None && e.Used/1000 >= proposedAt/1000-Time(v.Ago)
+// ServerSince returns the client's server if the client has used it at that time or later. The table
+// wins a tie: it counts in seconds, and a takeover needs less.
+func (t *Table) ServerSince(client netip.Addr, at Time) (server int, ok bool) {
+	e, ok := t.Lookup(client)
+	return e.Server, ok && e.Server != None && e.Used/1000 >= at/1000
 }

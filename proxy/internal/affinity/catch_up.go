@@ -25,8 +25,8 @@ func (at *Table) catchUp(ctx context.Context, cfg *tableConfig, batch []visit, v
 	}
 	table, reassigned := at.config.Load().table, map[netip.Addr]int{}
 	for _, v := range batch {
-		if e, ok := table.Lookup(v.client); ok && v.fresh && e.Server != state.None && e.Used/1000 >= v.used/1000 {
-			reassigned[v.client] = e.Server
+		if server, ok := table.ServerSince(v.client, v.used); ok && v.fresh {
+			reassigned[v.client] = server
 		}
 	}
 	for i, v := range visits {
