@@ -296,7 +296,8 @@ func (t *Transfers) electWithoutRaft(c *raftCore, w election.Release) {
 }
 
 // endLease ends the lease for a transfer, and waits until this node has stopped answering for the
-// address or the lease would have expired.
+// address or the lease would have expired. If the transfer has become needless, it keeps the lease
+// and returns errCalledOff.
 func (t *Transfers) endLease(ctx context.Context, c *raftCore, plan transferPlan, w election.Release) error {
 	until, hadLease, err := t.decide(c, plan, w)
 	if !hadLease {

@@ -64,8 +64,8 @@ type progress struct {
 // setResult records the outcome of a run.
 func (p *progress) setResult(err error) { p.err, p.retryAt = err, time.Time{} }
 
-// untilRetry returns how long a standby still pauses after its last failure. A term in which no run
-// has ended neither restarts nor doubles the pause.
+// untilRetry returns how long a standby still pauses after its last failure. The first call after
+// a result starts the pause, so a term in which no run has ended neither restarts nor doubles it.
 func (p *progress) untilRetry() time.Duration {
 	if p.retryAt.IsZero() {
 		p.pause = min(max(2*p.pause, firstStandbyRetry), standbyRetry)
