@@ -68,7 +68,10 @@ func (w *world) setFast(fast bool) {
 // both is from when on both may hold the address. A node counts the silence from the last heartbeat,
 // which can precede the cut by one interval.
 func (w *world) both() time.Time {
-	const interval = heartbeat / 5
+	interval := heartbeat / 5
+	if w.fast {
+		interval /= 2
+	}
 	if from := w.deaf.Add(w.silence() - interval); from.After(w.apart) {
 		return from
 	}
