@@ -33,11 +33,8 @@ func surviving(name string, port int, more ...string) []string {
 func prepareSurvival(t *testing.T, nodes int, lines ...string) *suite {
 	t.Helper()
 	s := prepareOf(t, lab.Config{Nodes: nodes}, append([]string{"vip " + backVIP + "/24"}, lines...)...)
-	// Linux drops outgoing frames while it adds this qdisc. If pen added it, the first ARP request for
-	// a server could be among them, and the holder would rightly give up the address.
 	for _, n := range s.Nodes {
-		_, err := n.Run(t.Context(), "sh", "-c", "tc qdisc add dev eth0 clsact && tc qdisc add dev eth1 clsact")
-		must(t, err)
+		must(t, n.AddClsact())
 	}
 	server, err := streams.InLab(s.Lab)
 	must(t, err)

@@ -27,6 +27,13 @@ func (l *Lab) SwitchHost() Host { return Host{l.sw} }
 // SwitchPorts returns the names of the node's ports on the switch.
 func (n *Node) SwitchPorts() (front, back string) { return n.port(), n.backPort() }
 
+// AddClsact prepares the node for `survive`, as the manual advises. Linux drops outgoing frames while
+// it adds this qdisc. If pen added it, the first ARP request for a server could be among them, and the
+// holder would give up the address.
+func (n *Node) AddClsact() error {
+	return n.Host().Feed("qdisc add dev eth0 clsact\nqdisc add dev eth1 clsact", "tc", "-batch", "-")
+}
+
 // AddHost makes a machine without addresses. A cable leads from its eth0 to an interface of the
 // gateway, which is named after the new machine.
 func (l *Lab) AddHost(name string, gateway Host) (Host, error) {

@@ -101,8 +101,7 @@ func (n *network) build() (err error) {
 // boot gives a node what it loses in a power cut.
 func (n *network) boot(node int) error {
 	h := n.Nodes[node].Host()
-	// As the manual advises: Linux drops packets while it adds this qdisc.
-	err := h.Feed("qdisc add dev eth0 clsact\nqdisc add dev eth1 clsact", "tc", "-batch", "-")
+	err := n.Nodes[node].AddClsact()
 	if n.has(nodeFirewall) {
 		err = errors.Join(err, firewall(h, fmt.Sprintf("7950, %d, %d, %d-%d", lab.Port, serverPort, firstPort, firstPort+ipv4Streams+ipv6Streams)))
 	}

@@ -43,7 +43,7 @@ func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 func needLab(t *testing.T) {
 	rig.Long(t, rig.WatchesClients)
 	tier.NeedRoot(t)
-	for _, name := range []string{"ip", "nft", "haproxy", "keepalived"} {
+	for _, name := range []string{"ip", "tc", "nft", "haproxy", "keepalived"} {
 		tier.NeedProgram(t, name)
 	}
 }

@@ -147,6 +147,9 @@ func (p *pens) install(s *site) {
 	file := write(s, members)
 	for _, n := range s.lab.Nodes {
 		rig.WriteFile(s.t, n.Dir, "pen.cfg", file)
+		if s.source == surviving || s.source == importedSurviving {
+			s.must(n.AddClsact())
+		}
 	}
 }
 
