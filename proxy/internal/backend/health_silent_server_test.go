@@ -284,7 +284,7 @@ func TestAGuessMovesOnlyClientsThatWaitedInVainWithoutACheck(t *testing.T) {
 }
 
 // A backup gets no trial clients, so it can stay silent until the others fail.
-func TestASilentServerThatPassesItsCheckServesWhenTheOthersAreDown(t *testing.T) {
+func TestASilentServerThatPassesItsCheckGetsTheLastAttempt(t *testing.T) {
 	for _, check := range []string{"http /", "tcp"} {
 		w := newObserved(t, 3)
 		w.backup(2, state.BackupOn, 0)
@@ -303,10 +303,10 @@ func TestASilentServerThatPassesItsCheckServesWhenTheOthersAreDown(t *testing.T)
 			w.checked(i, errRefused)
 		}
 		w.now += 60_000
-		for i := range 3 { // the first is the trial client, and has no answer yet
-			w.visits(fmt.Sprint("10.9.0.", i), "C")
-		}
-		w.down[0], w.down[2] = false, true
-		w.visits("10.9.1.1", "C A")
+		w.visits("10.9.0.1", "C") // the trial client, which has no answer yet
+		w.visits("10.9.0.2", "A C")
+		w.down[1] = false // it serves although it fails its check
+		w.visits("10.9.0.3", "B")
+		w.visits("10.9.0.4", "B")
 	}
 }

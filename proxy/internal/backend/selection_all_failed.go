@@ -33,7 +33,7 @@ func (s *Service) pickAmongFailed(cfg *serviceConfig, sel *Selection, client net
 		case !cfg.isSkipped(v, now):
 			return s.reserveRecovered(cfg, sel, client, now) // not all have failed
 		default:
-			if failed++; best == nil || cfg.retryOrder(v, now) < cfg.retryOrder(best.server, now) {
+			if failed++; best == nil || cfg.retryOrder(sel, v, now) < cfg.retryOrder(sel, best.server, now) {
 				best = slot
 			}
 			if sel.origin == byMemory && sel.tries == 0 && i == int(sel.remembered) {
@@ -51,9 +51,10 @@ func (s *Service) pickAmongFailed(cfg *serviceConfig, sel *Selection, client net
 }
 
 // retryOrder sorts failed servers, the oldest failure first. One that is only silent and passes its
-// check precedes them all: silence is a guess, which must not cost the last server.
-func (cfg *serviceConfig) retryOrder(v *Server, now state.Time) state.Time {
-	if cfg.isSilent(v) && cfg.check != nil && v.down.Load() == nil && !cfg.isMarked(v, now) {
+// check gets a client's last attempt, since silence is a guess. It has no claim to the first: it may
+// hang indeed, while a server that fails its check still serves.
+func (cfg *serviceConfig) retryOrder(sel *Selection, v *Server, now state.Time) state.Time {
+	if sel.tries == maxTriesAmongFailed-1 && cfg.isSilent(v) && cfg.check != nil && v.down.Load() == nil && !cfg.isMarked(v, now) {
 		return math.MinInt64
 	}
 	return v.latestFailure()
