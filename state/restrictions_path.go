@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -31,7 +32,12 @@ func ParseRestrictedPath(text string) (string, error) {
 			word.WriteRune(r)
 		}
 	}
-	return ParsePath(word.String()).String(), nil
+	// Without its last slash, the path has another end, which must be valid too.
+	path := ParsePath(word.String()).String()
+	if _, err := unescapeRestrictedPath(cmp.Or(path, "/")); err != nil {
+		return "", fmt.Errorf("%.80q: %w", text, err)
+	}
+	return path, nil
 }
 
 // unescapeRestrictedPath refuses the names that servers cut, split or decode in different ways.

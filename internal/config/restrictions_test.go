@@ -57,6 +57,7 @@ func TestMistakesInRestrictions(t *testing.T) {
 		"path =/a deny":                     "leave out the =",
 		"path /admin.* deny":                "no list or regular expression",
 		"path /admin$ deny":                 "no list or regular expression",
+		"path /admin$/ deny":                "no list or regular expression",
 		"path /(a|b) deny":                  "no list or regular expression",
 		"path /{a,b} deny":                  "no list or regular expression",
 		"path /admin/.+ deny":               "no list or regular expression",
