@@ -147,9 +147,6 @@ func (p *pens) install(s *site) {
 	file := write(s, members)
 	for _, n := range s.lab.Nodes {
 		rig.WriteFile(s.t, n.Dir, "pen.cfg", file)
-		if s.source == surviving || s.source == importedSurviving {
-			s.must(n.AddClsact())
-		}
 	}
 }
 
@@ -201,6 +198,9 @@ func recipeFile(s *site, members []string) string {
 }
 
 func (p *pens) start(s *site, n *lab.Node) []*lab.Process {
+	if s.source == surviving || s.source == importedSurviving {
+		s.must(n.AddClsact())
+	}
 	s.must(p.cluster.Start(n))
 	return []*lab.Process{p.cluster.Pen(n)}
 }
