@@ -140,7 +140,7 @@ func (r Restriction) checkQuery() error {
 
 func (r Restriction) checkExceptions() error {
 	for text := range strings.FieldsSeq(r.Except) {
-		open, err := ParseRestrictedPath(strings.TrimPrefix(text, "="))
+		open, err := normalizeRestrictedPath(strings.TrimPrefix(text, "="))
 		switch {
 		case err != nil:
 			return fmt.Errorf("except %w", err)

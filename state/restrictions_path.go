@@ -14,6 +14,19 @@ import (
 // ParseRestrictedPath parses the path of a `path` line, and returns it as Restriction.Path has it: in
 // UTF-8, and with percent signs only for blanks.
 func ParseRestrictedPath(text string) (string, error) {
+	path, err := normalizeRestrictedPath(text)
+	if err != nil {
+		return "", err
+	}
+	// Without its last slash, the path has another end, which must be valid too.
+	if _, err := unescapeRestrictedPath(cmp.Or(path, "/")); err != nil {
+		return "", fmt.Errorf("%.80q: %w", text, err)
+	}
+	return path, nil
+}
+
+// normalizeRestrictedPath checks a path as it is written, which is how exceptions are stored.
+func normalizeRestrictedPath(text string) (string, error) {
 	switch {
 	case strings.HasPrefix(text, "="):
 		return "", fmt.Errorf("%.80q: a restriction also covers all below its path, since servers run /a.php for /a.php/b: leave out the =", text)
@@ -32,12 +45,7 @@ func ParseRestrictedPath(text string) (string, error) {
 			word.WriteRune(r)
 		}
 	}
-	// Without its last slash, the path has another end, which must be valid too.
-	path := ParsePath(word.String()).String()
-	if _, err := unescapeRestrictedPath(cmp.Or(path, "/")); err != nil {
-		return "", fmt.Errorf("%.80q: %w", text, err)
-	}
-	return path, nil
+	return ParsePath(word.String()).String(), nil
 }
 
 // unescapeRestrictedPath refuses the names that servers cut, split or decode in different ways.

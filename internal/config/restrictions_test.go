@@ -15,7 +15,7 @@ path /.git/ deny
 service a
 listen 80
 http
-path / auth forward sso /check?a Remote-User Remote-Groups except /oauth2 =/
+path / auth forward sso /check?a Remote-User Remote-Groups except /oauth2 =/ /c$/
 path /admin client_acl office
 path /admin auth basic /admins
 path /login* request_rate 10/60 count
@@ -32,7 +32,7 @@ server a 10.0.0.2:80
 func TestRestrictionsAreReadAndWritten(t *testing.T) {
 	first := planned(t, restricted)
 	query, _ := ParseControl("service a path")
-	equal(t, "lines", query.Reply(first.View, nil), `auth forward sso /check?a Remote-User Remote-Groups except /oauth2 =/
+	equal(t, "lines", query.Reply(first.View, nil), `auth forward sso /check?a Remote-User Remote-Groups except /oauth2 =/ /c$/
 path /.git deny
 path /admin auth basic /admins
 path /admin client_acl office
