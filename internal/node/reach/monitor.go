@@ -337,7 +337,7 @@ func (r *Monitor) queryPeers(ctx context.Context, mine holderReachability) (all 
 		asked++
 		asking.Go(func() {
 			said, _ := r.queryPeer(ctx, via, what)
-			answers <- peerReachability{MemberStatus: m, reachability: said}
+			answers <- peerReachability{MemberStatus: m, reachability: r.Probe.withoutFalseGains(said, mine.Unreached)}
 		})
 	}
 	var enough <-chan time.Time

@@ -13,6 +13,7 @@ import (
 type reachability struct {
 	Reached   []string `json:"reached,omitempty"`   // services of which a server answered
 	Took      []int    `json:"took,omitempty"`      // how many milliseconds that took, of each of them
+	Servers   []int    `json:"servers,omitempty"`   // which server that was, of each of them; older nodes do not say
 	Unreached []string `json:"unreached,omitempty"` // services of which none did
 }
 
@@ -26,6 +27,24 @@ func (r reachability) probeTimeout(services []string, least time.Duration) time.
 		}
 	}
 	return min(max(least, 4*time.Duration(longest)*time.Millisecond), maxProbeTimeout)
+}
+
+// without returns r without the reached services for whose server drop is true.
+func (r reachability) without(drop func(service string, server int) bool) reachability {
+	if len(r.Servers) != len(r.Reached) || len(r.Took) != len(r.Reached) {
+		return r
+	}
+	kept := reachability{Unreached: r.Unreached}
+	for i, s := range r.Reached {
+		if !drop(s, r.Servers[i]) {
+			kept.addReached(s, r.Servers[i], r.Took[i])
+		}
+	}
+	return kept
+}
+
+func (r *reachability) addReached(service string, server, millis int) {
+	r.Reached, r.Servers, r.Took = append(r.Reached, service), append(r.Servers, server), append(r.Took, millis)
 }
 
 // isCoveredBy reports whether another node reaches all that this one does.

@@ -91,6 +91,7 @@ type probedService struct {
 	lost    bool         // none has passed its last check
 	failed  atomic.Int32 // tries
 	reached atomic.Int64 // how long it took until one has answered; 0: none has
+	server  int          // that one; valid when all tries have ended
 }
 
 func (p *Probe) probeServices(ctx context.Context, timeout time.Duration, useLastChecks bool) (r reachability) {
@@ -115,7 +116,7 @@ func (p *Probe) probeServices(ctx context.Context, timeout time.Duration, useLas
 	rest.Wait()
 	for _, s := range all {
 		if took := time.Duration(s.reached.Load()); took > 0 {
-			r.Reached, r.Took = append(r.Reached, s.Name), append(r.Took, int(took.Milliseconds()))
+			r.addReached(s.Name, s.server, int(took.Milliseconds()))
 		} else if int(s.failed.Load()) >= min(len(s.order), minTries) || useLastChecks && s.lost {
 			r.Unreached = append(r.Unreached, s.Name)
 		}
@@ -138,9 +139,12 @@ func (p *Probe) probeService(ctx context.Context, s *probedService, timeout time
 		}
 		tries.Go(func() {
 			defer func() { <-room }()
-			switch err := p.servers.TryServer(ctx, s.Name, s.order[i%len(s.order)]); {
+			server := s.order[i%len(s.order)]
+			switch err := p.servers.TryServer(ctx, s.Name, server); {
 			case err == nil:
-				s.reached.CompareAndSwap(0, int64(max(time.Since(began), 1)))
+				if s.reached.CompareAndSwap(0, int64(max(time.Since(began), 1))) {
+					s.server = server
+				}
 				cancel()
 			case !errors.Is(err, health.ErrUnable):
 				s.failed.Add(1)
@@ -163,12 +167,26 @@ func hasServers(s *state.Service) bool {
 	return !s.Dummy && slices.ContainsFunc(s.Servers, func(v state.Server) bool { return v.Usable() })
 }
 
+// isInUse reports whether s has that server, and no operator has taken it out. s may be nil.
+func isInUse(s *state.Service, server int, now state.Time) bool {
+	return s != nil && 0 <= server && server < len(s.Servers) && s.Servers[server].Usable() && !s.Servers[server].IsTakenOut(now)
+}
+
+// withoutFalseGains drops from another node's answer those of the lacking services that it reaches
+// through a server that is no longer in use. Its log may lag, and it would catch up before it serves.
+func (p *Probe) withoutFalseGains(said reachability, lacking []string) reachability {
+	view, now := p.view(), p.now()
+	return said.without(func(service string, server int) bool {
+		return slices.Contains(lacking, service) && !isInUse(view.Service(service), server, now)
+	})
+}
+
 // order is which servers of s are tried, and in which order. Those that an operator has
 // taken out are left alone.
 func (p *Probe) order(s *state.Service) (all []int) {
 	now := p.now()
 	for i := range s.Servers {
-		if s.Servers[i].Usable() && !s.Servers[i].IsTakenOut(now) {
+		if isInUse(s, i, now) {
 			all = append(all, i)
 		}
 	}
@@ -194,7 +212,7 @@ func (p *Probe) failureRank(s *state.Service, server int) int {
 func (p *Probe) isLost(s *state.Service) (lost bool) {
 	now := p.now()
 	for i := range s.Servers {
-		if !s.Servers[i].Usable() || s.Servers[i].IsTakenOut(now) {
+		if !isInUse(s, i, now) {
 			continue
 		}
 		if lost = p.failureRank(s, i) == 2; !lost {

@@ -81,8 +81,8 @@ func TestServerProbe(t *testing.T) {
 			patience time.Duration
 			want     reachability
 		}{
-			{quickProbeTimeout(0), reachability{Reached: []string{"web"}, Unreached: []string{"lost", "shut", "far"}}},
-			{maxProbeTimeout, reachability{Reached: []string{"web", "far"}, Unreached: []string{"lost", "shut"}}},
+			{quickProbeTimeout(0), reachability{Reached: []string{"web"}, Servers: []int{2}, Unreached: []string{"lost", "shut", "far"}}},
+			{maxProbeTimeout, reachability{Reached: []string{"web", "far"}, Servers: []int{2, 0}, Unreached: []string{"lost", "shut"}}},
 		} {
 			began := time.Now()
 			got := p.probeAll(t.Context(), c.patience, false)
@@ -95,6 +95,29 @@ func TestServerProbe(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAServerThatIsOutIsNoGain(t *testing.T) {
+	db := serviceAt("db", "10.0.0.1:80", "10.0.0.1:81")
+	db.Servers[1].OutUntil = state.Forever
+	p := (&network{view: &state.View{Services: []*state.Service{db}}}).probe()
+	for name, c := range map[string]struct {
+		servers []int
+		lacking string
+		counts  bool
+	}{
+		"in use":                    {[]int{0}, "db", true},
+		"taken out":                 {[]int{1}, "db", false},
+		"removed":                   {[]int{2}, "db", false},
+		"malformed":                 {[]int{-1}, "db", false},
+		"from an older node":        {nil, "db", true},
+		"a move for another reason": {[]int{1}, "web", true},
+	} {
+		got := p.withoutFalseGains(reachability{Reached: []string{"db"}, Took: []int{1}, Servers: c.servers}, []string{c.lacking})
+		if counts := len(got.Reached) == 1; counts != c.counts {
+			t.Errorf("%s: the answer counts: %v, want %v", name, counts, c.counts)
+		}
+	}
 }
 
 // TestAnswerAtOnce: what a node has checked lately it confirms, and does not find out. So the
@@ -111,8 +134,8 @@ func TestAnswerAtOnce(t *testing.T) {
 			want  reachability
 			took  time.Duration
 		}{
-			{map[string]bool{"web": true, "lost": false, "back": false}, reachability{Reached: []string{"web", "back"}, Took: []int{1, 1}, Unreached: []string{"lost"}}, lostProbeTimeout},
-			{nil, reachability{Reached: []string{"web", "back"}, Took: []int{1, 1}, Unreached: []string{"lost"}}, maxProbeTimeout},
+			{map[string]bool{"web": true, "lost": false, "back": false}, reachability{Reached: []string{"web", "back"}, Took: []int{1, 1}, Servers: []int{0, 0}, Unreached: []string{"lost"}}, lostProbeTimeout},
+			{nil, reachability{Reached: []string{"web", "back"}, Took: []int{1, 1}, Servers: []int{0, 0}, Unreached: []string{"lost"}}, maxProbeTimeout},
 		} {
 			n.passed = c.known
 			began := time.Now()
