@@ -337,7 +337,7 @@ func (r *Monitor) queryPeers(ctx context.Context, mine holderReachability) (all 
 		asked++
 		asking.Go(func() {
 			said, _ := r.queryPeer(ctx, via, what)
-			answers <- peerReachability{MemberStatus: m, reachability: r.Probe.withoutFalseGains(said, mine.Unreached)}
+			answers <- peerReachability{MemberStatus: m, reachability: r.Probe.withoutFalseGains(said, mine)}
 		})
 	}
 	var enough <-chan time.Time

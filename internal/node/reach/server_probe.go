@@ -172,12 +172,16 @@ func isInUse(s *state.Service, server int, now state.Time) bool {
 	return s != nil && 0 <= server && server < len(s.Servers) && s.Servers[server].Usable() && !s.Servers[server].IsTakenOut(now)
 }
 
-// withoutFalseGains drops from another node's answer those of the lacking services that it reaches
-// through a server that is no longer in use. Its log may lag, and it would catch up before it serves.
-func (p *Probe) withoutFalseGains(said reachability, lacking []string) reachability {
+// withoutFalseGains drops from another node's answer the services that the holder lacks, and that
+// it reaches through a server no longer in use: its log lags, and will have caught up by the next query.
+// A holder that serves nothing takes any chance. It also asks through relays, whose targets never catch up.
+func (p *Probe) withoutFalseGains(said reachability, mine holderReachability) reachability {
+	if mine.servesNothing() {
+		return said
+	}
 	view, now := p.view(), p.now()
 	return said.without(func(service string, server int) bool {
-		return slices.Contains(lacking, service) && !isInUse(view.Service(service), server, now)
+		return slices.Contains(mine.Unreached, service) && !isInUse(view.Service(service), server, now)
 	})
 }
 

@@ -101,19 +101,21 @@ func TestAServerThatIsOutIsNoGain(t *testing.T) {
 	db := serviceAt("db", "10.0.0.1:80", "10.0.0.1:81")
 	db.Servers[1].OutUntil = state.Forever
 	p := (&network{view: &state.View{Services: []*state.Service{db}}}).probe()
+	lacksDB := reachability{Reached: []string{"web"}, Unreached: []string{"db"}}
 	for name, c := range map[string]struct {
 		servers []int
-		lacking string
+		mine    reachability
 		counts  bool
 	}{
-		"in use":                    {[]int{0}, "db", true},
-		"taken out":                 {[]int{1}, "db", false},
-		"removed":                   {[]int{2}, "db", false},
-		"malformed":                 {[]int{-1}, "db", false},
-		"from an older node":        {nil, "db", true},
-		"a move for another reason": {[]int{1}, "web", true},
+		"in use":                    {[]int{0}, lacksDB, true},
+		"taken out":                 {[]int{1}, lacksDB, false},
+		"removed":                   {[]int{2}, lacksDB, false},
+		"malformed":                 {[]int{-1}, lacksDB, false},
+		"from an older node":        {nil, lacksDB, true},
+		"a move for another reason": {[]int{1}, reachability{Reached: []string{"db"}, Unreached: []string{"web"}}, true},
+		"the holder serves nothing": {[]int{1}, reachability{Unreached: []string{"db"}}, true},
 	} {
-		got := p.withoutFalseGains(reachability{Reached: []string{"db"}, Took: []int{1}, Servers: c.servers}, []string{c.lacking})
+		got := p.withoutFalseGains(reachability{Reached: []string{"db"}, Took: []int{1}, Servers: c.servers}, holderReachability{reachability: c.mine})
 		if counts := len(got.Reached) == 1; counts != c.counts {
 			t.Errorf("%s: the answer counts: %v, want %v", name, counts, c.counts)
 		}
