@@ -91,6 +91,8 @@ func (o *Owner) reportReadiness() Readiness {
 	o.impairments.set(sourceServices, o.serviceImpairment())
 	r, f := o.readiness(), cluster.Unable(cluster.NoVIP)
 	switch {
+	case o.HasAddresses() && o.resigning.Load() && !r.Role.State.InTerm():
+		f = cluster.Unable(cluster.Stopping) // even before the role says so, or an impaired successor hands back
 	case o.HasAddresses():
 		f = r.unimpaired()
 	case o.anycast != nil:
