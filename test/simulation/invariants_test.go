@@ -154,7 +154,8 @@ func (s *site) rest() {
 		s.eventually(ordersEnd, deadline, s.waitingDrain)
 		deadline = s.settle()
 	}
-	s.eventually(follows, deadline.Add(2*time.Minute), s.missingCertificate)
+	// The pause between orders is up to half of the time since the certificate has expired.
+	s.eventually(follows, deadline.Add(max(2*time.Minute, time.Since(s.began)/2)), s.missingCertificate)
 	s.eventually(follows, deadline, s.wrongCertificate)
 	s.eventually(pointsAtIt, deadline, s.wrongPointer)
 	s.eventually(durable, deadline, s.wrongSettings)
