@@ -111,7 +111,7 @@ func FuzzReadings(f *testing.F) {
 }
 
 func FuzzSpellings(f *testing.F) {
-	for _, seed := range []string{"café", "a%20b/*.É", "İß/ǰ", "写真（１）", "한%E3%80%80글*", "ᾳς", "0 00$/", "a$/*"} {
+	for _, seed := range []string{"café", "a%20b/*.É", "İß/ǰ", "写真（１）", "한%E3%80%80글*", "ᾳς", "0 00$/", "a$/*", "İ\u065f ǫ", "I\u0323\u0307", "α\u0345\u0301 a"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

@@ -13,6 +13,7 @@ import (
 // otherSpellings are those of a pattern that has blanks, or characters beyond ASCII.
 type otherSpellings struct {
 	normal spelling // for a path after normalize
+	folded spelling // the same if its case was folded first, which turns a Greek accent into a letter
 	// legacy ends before the first character beyond ASCII. It is for a path that is not in UTF-8, which
 	// a server may read in any character set.
 	legacy spelling
@@ -28,7 +29,8 @@ func otherSpellingsOf(path string) *otherSpellings {
 		head, _, _ = strings.Cut(head[:i], "*")
 		head += "*"
 	}
-	return &otherSpellings{spellingOf(string(normalize([]byte(path)))), spellingOf(string(normalize([]byte(head))))}
+	normal := func(text string) spelling { return spellingOf(string(normalize([]byte(text)))) }
+	return &otherSpellings{normal(path), normal(strings.Map(fold, path)), normal(head)}
 }
 
 func beyondASCII(r rune) bool { return r > unicode.MaxASCII }
@@ -37,16 +39,15 @@ func (o *otherSpellings) cover(path *Path) bool {
 	if path.normal == nil {
 		path.normal = normalize(path.folded)
 	}
-	return o.normal.covers(path.normal, path.loose) ||
+	return o.normal.covers(path.normal, path.loose) || o.folded.covers(path.normal, path.loose) ||
 		bytes.Contains(path.normal, undecodable) && o.legacy.covers(path.normal, path.loose)
 }
 
 // undecodable is what Read makes of a byte that is not in UTF-8.
 var undecodable = []byte(string(utf8.RuneError))
 
-// equivalents are a plus that is decoded as in a form, and the letters of everyday text whose other case
-// is two characters.
-var equivalents = strings.NewReplacer("+", " ", "ß", "ss", "i\u0307", "i")
+// equivalents are a plus that is decoded as in a form, and a letter whose other case is two characters.
+var equivalents = strings.NewReplacer("+", " ", "ß", "ss")
 
 // normalize gives one form to a letter and its accents, which macOS and many applications take for the
 // same whether they are one character or several.
@@ -54,7 +55,21 @@ func normalize(path []byte) []byte {
 	if isFolded(path) {
 		return path
 	}
-	return []byte(equivalents.Replace(strings.Map(fold, norm.NFD.String(string(path)))))
+	return []byte(equivalents.Replace(withoutDotsOnI(strings.Map(fold, norm.NFD.String(string(path))))))
+}
+
+// withoutDotsOnI drops the dot of a decomposed İ, as fold does for the single character. Other accents
+// may come between the letter and its dot.
+func withoutDotsOnI(text string) string {
+	var letter rune
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsMark(r) {
+			letter = r
+		} else if r == '\u0307' && letter == 'i' {
+			return -1
+		}
+		return r
+	}, text)
 }
 
 // asBrowsersSend escapes the characters beyond ASCII.
