@@ -154,7 +154,7 @@ func (s *site) rest() {
 		s.eventually(ordersEnd, deadline, s.waitingDrain)
 		deadline = s.settle()
 	}
-	// The pause between orders is up to half of the time since the certificate has expired.
+	// The pause between orders is up to half of the time since the expiry, which the site's age bounds.
 	s.eventually(follows, deadline.Add(max(2*time.Minute, time.Since(s.began)/2)), s.missingCertificate)
 	s.eventually(follows, deadline, s.wrongCertificate)
 	s.eventually(pointsAtIt, deadline, s.wrongPointer)

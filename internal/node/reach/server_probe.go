@@ -173,7 +173,7 @@ func isInUse(s *state.Service, server int, now state.Time) bool {
 }
 
 // withoutFalseGains drops from another node's answer the services that the holder lacks, and that
-// it reaches through a server no longer in use: its log lags, and will have caught up by the next query.
+// it reaches through a server no longer in use: its log lags, so the move waits for a later query.
 // A holder that serves nothing takes any chance. It also asks through relays, whose targets never catch up.
 func (p *Probe) withoutFalseGains(said reachability, mine holderReachability) reachability {
 	if mine.servesNothing() {
