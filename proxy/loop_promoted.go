@@ -142,7 +142,7 @@ func (l *loop) readPromoted(c *conn, p *promotedConn, read func(*kernelpath.Join
 			h.flags |= spoke
 			*counted = st.Bytes[side]
 		}
-		p.peers[side].hear(l.tickBefore(st.Silent[side]))
+		p.peers[side].hear(l.tickBefore(st.Silent[side]), l.tickBefore(st.Unheard[side]))
 	}
 	c.lastActive = max(c.lastActive, l.tickBefore(st.Idle))
 	if d := &c.half[clientSide]; c.half[serverSide].is(spoke) && !d.is(written) {

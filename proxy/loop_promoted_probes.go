@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"errors"
 	"net"
 
 	"pen/proxy/kernelpath"
@@ -11,9 +12,11 @@ import (
 
 // promotedPeer is what is known of the liveness of one side of a promoted connection.
 type promotedPeer struct {
-	heard  tick // its last packet
+	seen   tick // its last packet on this node
+	heard  tick // the same, or the last time at which another node may have heard it
 	probed tick // the last probe
 	asked  tick // see ask; 0: never
+	tries  int  // probes since asked, except those in a gap of the lease
 	lost   int  // keepalive probes since heard
 }
 
@@ -21,7 +24,8 @@ type promotedPeer struct {
 // much as one after it.
 const hearingSlack = 2
 
-func (p *promotedPeer) hear(at tick) {
+func (p *promotedPeer) hear(at, seen tick) {
+	p.seen = max(p.seen, seen)
 	if p.heard = max(p.heard, at); !p.missedProbe() {
 		p.lost = 0
 	}
@@ -31,20 +35,26 @@ func (p *promotedPeer) hear(at tick) {
 func (p *promotedPeer) missedProbe() bool { return p.heard+hearingSlack < p.probed }
 
 // ask has the peer probed at once and then every second, until it answers or probeTimeout is over.
-func (p *promotedPeer) ask(now tick) { p.asked = now }
+func (p *promotedPeer) ask(now tick) { p.asked, p.tries = now, 0 }
 
-// owesAnswer reports whether nothing was heard since ask.
-func (p *promotedPeer) owesAnswer() bool { return p.heard+hearingSlack < p.asked }
+// owesAnswer reports whether no packet has come since ask. A gap in the lease is no answer, or a
+// node that stalls every few seconds would never find a peer gone.
+func (p *promotedPeer) owesAnswer() bool { return p.seen+hearingSlack < p.asked }
+
+// isAsked reports whether the probes of ask are still going on.
+func (p *promotedPeer) isAsked(now tick) bool {
+	return p.owesAnswer() && now < p.asked+ticks(probeTimeout)
+}
 
 // isGone reports whether the probes of ask went unanswered.
 func (p *promotedPeer) isGone(now tick) bool {
-	return p.owesAnswer() && now >= p.asked+ticks(probeTimeout)
+	return p.owesAnswer() && !p.isAsked(now) && p.tries >= minLostProbes
 }
 
 // nextProbe returns when the next probe is due; 0: never. keepalive may be nil.
 func (p *promotedPeer) nextProbe(keepalive *net.KeepAliveConfig) tick {
 	switch next := max(p.asked, p.probed+ticks(probeKeepalive.Interval)); {
-	case p.owesAnswer() && !p.isGone(next):
+	case p.isAsked(next):
 		return next
 	case keepalive == nil:
 		return 0
@@ -80,7 +90,7 @@ func (l *loop) probePeers(c *conn, p *promotedConn) Cause {
 		if t := peer.nextProbe(keepalive); t == 0 || t > l.tick {
 			continue
 		}
-		asking := peer.owesAnswer() && !peer.isGone(l.tick)
+		asking := peer.isAsked(l.tick)
 		if !asking && keepalive != nil && peer.lost >= keepalive.Count {
 			return gone
 		}
@@ -89,6 +99,9 @@ func (l *loop) probePeers(c *conn, p *promotedConn) Cause {
 			_ = path.Resync(&p.entry.joined) // repeated with the next probe
 		}
 		err := path.Probe(&p.entry.joined, kernelpath.Side(side))
+		if asking && !errors.Is(err, kernelpath.ErrNoLease) {
+			peer.tries++
+		}
 		if peer.probed = l.tick; !asking && (err == nil || peer.lost == 0) {
 			peer.lost++
 		}

@@ -196,10 +196,7 @@ func openInjector(priority uint32) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "packet socket"), nil
 }
 
-var (
-	errNoLease     = errors.New("this node has no lease")
-	errNoInterface = errors.New("no interface has the local address")
-)
+var errNoInterface = errors.New("no interface has the local address")
 
 // inject sends a segment without waiting.
 func (p *Path) inject(s segment) error {
@@ -219,7 +216,7 @@ func (p *Path) send(s segment) error {
 	case to.Ifindex == 0:
 		return errNoInterface
 	case !p.leased(p.now()):
-		return errNoLease
+		return ErrNoLease
 	}
 	conn, err := p.injector.SyscallConn()
 	if err != nil {

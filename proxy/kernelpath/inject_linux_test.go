@@ -165,7 +165,7 @@ func TestClientUsesItsPortAgain(t *testing.T) {
 func TestDeadlineStopsAConnectionWithoutHarm(t *testing.T) {
 	eachHolder(t, func(t *testing.T, c *relayed, j *Joined) {
 		c.path.SetDeadline(c.path.now() + c.path.clockOffset)
-		if err := c.path.Probe(j, Server); !errors.Is(err, errNoLease) {
+		if err := c.path.Probe(j, Server); !errors.Is(err, ErrNoLease) {
 			t.Errorf("probe: got %v", err)
 		}
 		_, err := io.Copy(c.peers[Client], stream(Client, 100))

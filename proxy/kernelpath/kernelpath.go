@@ -27,6 +27,8 @@ var (
 	ErrUnknown = errors.New("connection is not in the kernel's table")
 	// ErrFull is returned when the table has reached its capacity.
 	ErrFull = errors.New("the kernel's table of connections is full")
+	// ErrNoLease is returned for a packet that was not sent, because the deadline has passed.
+	ErrNoLease = errors.New("this node has no lease")
 )
 
 // A Side is one of the two peers. It is the index of every pair in this package.
@@ -66,6 +68,8 @@ type Status struct {
 	// Neither reaches back before the connection was installed or inherited.
 	Idle   time.Duration
 	Silent [2]time.Duration
+	// Unheard is Silent, but reaches back before an inheritance or a gap in the lease.
+	Unheard [2]time.Duration
 	// Fin is set for a side whose FIN was acknowledged. If any is, FirstFin has closed first.
 	Fin      [2]bool
 	FirstFin Side

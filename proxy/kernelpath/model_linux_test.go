@@ -359,7 +359,7 @@ func TestWhatIsBelieved(t *testing.T) {
 				}
 			}
 			got, err := b.Read(j)
-			got.Idle, got.Silent = test.want.Idle, test.want.Silent
+			got.Idle, got.Silent, got.Unheard = test.want.Idle, test.want.Silent, test.want.Unheard
 			if err != nil || got != test.want {
 				t.Errorf("got %+v, %v; want %+v", got, err, test.want)
 			}

@@ -76,7 +76,8 @@ func (p *Path) status(j *Joined, entries *[2]entry) (status Status) {
 	status.Idle = since(max(client.PayloadAt, server.PayloadAt))
 	for _, s := range sides {
 		e, other := &entries[s], &entries[s.other()]
-		status.Silent[s] = since(max(e.HeardAt, e.PayloadAt))
+		heard := max(e.HeardAt, e.PayloadAt)
+		status.Silent[s], status.Unheard[s] = since(heard), max(now-heard, 0)
 		status.Fin[s] = e.finAcknowledged(other)
 	}
 	if status.Fin[Server] && (!status.Fin[Client] || server.FinAt < client.FinAt) {
