@@ -126,10 +126,11 @@ func (l *loop) promotedPeerIsGone(c *conn, side int) bool {
 }
 
 // isEvictablePromoted reports whether the client of an idle promoted connection has not answered
-// recent probes. If there were none, it starts them.
+// recent probes. If there were none, it starts them. A gap in the lease voids them: unlike for a
+// server, no control shows that this node's own network has worked.
 func (l *loop) isEvictablePromoted(c *conn) bool {
-	if asked := l.promotions.promoted[c.index].peers[clientSide].asked; asked != 0 && l.tick < asked+ticks(reprobeAfter) {
-		return l.promotedPeerIsGone(c, clientSide)
+	if client := &l.promotions.promoted[c.index].peers[clientSide]; client.asked != 0 && l.tick < client.asked+ticks(reprobeAfter) {
+		return l.promotedPeerIsGone(c, clientSide) && client.heard+hearingSlack < client.asked
 	}
 	l.askPromoted(c, clientSide)
 	return false

@@ -29,12 +29,20 @@ func TestProbesOfAPromotedConnectionAcrossGapsInTheLease(t *testing.T) {
 				}
 				time.Sleep(time.Second / 2) // a recent packet counts as an answer
 				n.path.SetDeadline(0)
-				n.engine.forEachConn(n.frontend(""), func(c *loopConn, _ *iterResult) { c.probeServer(c.server) })
+				n.engine.forEachConn(n.frontend(""), func(c *loopConn, _ *iterResult) {
+					c.probeServer(c.server)
+					c.loop.askPromoted(c.conn, clientSide)
+				})
 				for began := time.Now(); time.Since(began) < probing; time.Sleep(time.Second / 2) {
 					n.path.SetDeadline(0)
 					time.Sleep(test.gap)
 					n.path.SetDeadline(math.MaxInt64)
 				}
+				n.engine.forEachConn(n.frontend(""), func(c *loopConn, _ *iterResult) {
+					if c.loop.isEvictablePromoted(c.conn) {
+						t.Error("the client is evictable, although the fault may be this node's")
+					}
+				})
 				isLost := func(c *loopConn) bool { return c.endProbe(c.server, probing, true) }
 				if ended := n.engine.endServerConns(n.frontend(""), isLost, ServerUnreachable, 0) > 0; ended != test.dead {
 					t.Fatalf("ended = %t, want %t", ended, test.dead)
