@@ -90,9 +90,11 @@ func (n *Node) transfer(ctx context.Context, to string, q forwardedRequest) erro
 }
 
 // TransferBeforeExit is Transfer for a node that is shutting down. It accepts any successor that
-// can hold an address, and disables this node's automatic transfers.
+// can hold an address. This node's automatic transfers pause only until it returns: the node may be
+// elected again while it drains, and must then pass the leadership on.
 func (n *Node) TransferBeforeExit(ctx context.Context) error {
 	n.Transfers.exiting.Store(true)
+	defer n.Transfers.exiting.Store(false)
 	return n.Transfer(ctx, "")
 }
 

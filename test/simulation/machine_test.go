@@ -88,7 +88,9 @@ func (m *machine) writeFile() {
 		peers[2] = "10.0.0.3:witness"
 	}
 	add(true, "cluster shop; cluster_key key; data_dir %s; self %s; peers %s", m.dataDir(), m.addr, strings.Join(peers[:f.peers], " "))
-	add(true, "timing %s; notify %s/notify; drain_timeout 3; resolve 8", f.timing, s.dir)
+	add(true, "timing %s; notify %s/notify; resolve 8", f.timing, s.dir)
+	add(!s.is("long-drain"), "drain_timeout 3")
+	add(s.is("long-drain"), "drain_timeout 120")
 	for _, a := range virtual[:f.vips] {
 		add(s.is("arp"), "vip %s/24", a)
 		add(s.is("route") || s.is("exec"), "vip %s/32", a)
