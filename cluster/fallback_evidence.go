@@ -30,7 +30,7 @@ type Fallback struct {
 	replica    *replica
 	propose    func(context.Context, state.Command) (state.Result, error)
 	salvage    func(*state.View, state.Command) ([]state.Op, error)
-	startedAt  time.Time      // of this process
+	startedAt  time.Time      // when this process opened its port
 	statusSet  wait.Broadcast // see SetStatus
 	log        *slog.Logger
 

@@ -94,7 +94,7 @@ type Node struct {
 
 	cfg       Config
 	log       *slog.Logger
-	startedAt time.Time
+	startedAt time.Time // when the port was opened
 
 	// The disk and the port.
 	store   *storage.Store

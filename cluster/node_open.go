@@ -86,7 +86,7 @@ func openNode(cfg Config) (_ *Node, err error) {
 // newNode returns a node with the parts that need neither the disk nor the port.
 func newNode(cfg Config) *Node {
 	n := &Node{
-		cfg: cfg, log: cfg.Log, startedAt: time.Now(), unreplicated: unreplicatedClients{own: cfg.Unreplicated, log: cfg.Log},
+		cfg: cfg, log: cfg.Log, unreplicated: unreplicatedClients{own: cfg.Unreplicated, log: cfg.Log},
 		joined: make(chan struct{}), recoveries: make(chan recovery),
 		restartRaft: wait.NewSignal(), leaseRenewed: wait.NewSignal(),
 	}
@@ -113,6 +113,9 @@ func (n *Node) openPort(p storage.NodeMeta) (err error) {
 	if err != nil {
 		return err
 	}
+	// However long the disk has delayed the start, the other node of a pair has taken the closed port for
+	// an exit until now, and goes on relying on that for a while.
+	n.startedAt = time.Now()
 	n.streams = n.mux
 	n.generation = &generation{store: n.store, mux: n.mux, log: cfg.Log}
 	n.generation.newer.Store(p.NewerGeneration)

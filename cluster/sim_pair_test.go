@@ -87,6 +87,7 @@ func (s *pairSim) start(i int, found *raft.Configuration) {
 		host: s.net.Host(i, hello), done: make(chan struct{}), acts: map[Action]bool{},
 	}
 	n.mux, n.timeout, n.generation = &transport.Mux{}, &heartbeatTimeout{}, &generation{}
+	n.startedAt = time.Now()
 	n.buildParts()
 	if found != nil {
 		must(s.t, storage.WriteFirstLog(s.ids[i].String(), s.logs[i], s.logs[i], raft.NewInmemSnapshotStore(), *found))

@@ -209,6 +209,9 @@ func (m *machine) hasSuccessor() bool {
 // deadline returns when the cluster must have reacted to the steps so far.
 func (s *site) deadline() time.Time {
 	var wait time.Duration
+	if s.any(func(m *machine) bool { return !m.up && !m.dead && m.disk.fault != stalling }) {
+		wait = lonelyWait // its disk has just been repaired, so it is about to start
+	}
 	for _, m := range s.all((*machine).runs) {
 		if !m.hasQuorum() || s.any(func(o *machine) bool { return o.runs() && o.stopping }) {
 			wait = max(wait, lonelyWait-time.Since(m.started))
