@@ -13,16 +13,17 @@ import (
 // whichever node holds the addresses now.
 func (m *member) replicateSavedClients(ctx context.Context) {
 	const interval = 10 * time.Millisecond // the other node may be serving them already
-	due := func() bool { return !m.node.HasSaved() || m.notOpenErr() == nil && !m.otherHasBacklog() }
+	due := func() bool { return !m.node.HasSaved() || m.notOpenErr() == nil && m.savedClientsDue() }
 	if wait.Until(ctx, interval, due) == nil {
 		m.adoptSavedClients()
 	}
 }
 
-// otherHasBacklog reports whether another node has served without a quorum, and has yet to replicate
-// those clients. The saved ones are older, but the state's time shows that only afterwards.
-func (m *member) otherHasBacklog() bool {
-	return slices.ContainsFunc(m.node.Status().Members, func(o cluster.MemberStatus) bool {
+// savedClientsDue reports whether there are saved clients that can be adopted now. They wait for another
+// node that has served without a quorum, and has yet to replicate those clients. The saved ones are
+// older, but the state's time shows that only afterwards.
+func (m *member) savedClientsDue() bool {
+	return m.node.HasSaved() && !slices.ContainsFunc(m.node.Status().Members, func(o cluster.MemberStatus) bool {
 		return !o.Self && o.Alive && o.UnreplicatedAge > time.Second
 	})
 }

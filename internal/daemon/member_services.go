@@ -12,7 +12,7 @@ import (
 // configured records which settings the data plane has not taken.
 func (m *member) configured(err error) {
 	m.configureSurvival(m.node.View()) // first, or this node is eligible without the table
-	if m.node.HasSaved() && !m.otherHasBacklog() {
+	if m.savedClientsDue() {
 		m.adoptSavedClients() // an anycast node begins no term, and attracts clients once it is eligible
 	}
 	m.owner.Configured(err)
