@@ -39,6 +39,9 @@ type Peer struct {
 	Abstention Abstention // in its answer to the last report
 }
 
+// lastAnswered is AnsweredAt, or the send time of the last acknowledged raft request if that is later.
+func (p *Peer) lastAnswered() time.Time { return later(p.AnsweredAt, p.ack.sent) }
+
 // ProcessState is what is known about a peer's process. Unlike silence, an observed exit proves
 // that the peer is down. It applies until the peer is heard again.
 type ProcessState uint8
@@ -78,7 +81,7 @@ func (e *Elector) StatusOf(id string) PeerStatus {
 		s.LedTerm = e.State.leaderTerm
 	}
 	s.Abstains = e.State.canRelyOn(now, s.Abstention)
-	s.AnsweredAt = later(s.AnsweredAt, s.ack.sent)
+	s.AnsweredAt = s.lastAnswered()
 	return s
 }
 
@@ -134,7 +137,7 @@ func (e *Elector) RecordExit(h transport.Hello, how ProcessState) {
 			p.EndSeenAt = now
 		}
 		p.State, p.endedProcess = how, h.Boot
-		if now.Sub(later(p.EndWatchedAt, later(p.AnsweredAt, p.ack.sent))) < MaxWatchGap {
+		if now.Sub(later(p.EndWatchedAt, p.lastAnswered())) < MaxWatchGap {
 			p.EndWatchedAt, p.lifeline.refused = now, true
 		}
 		if how != was {

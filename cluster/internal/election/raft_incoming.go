@@ -120,13 +120,15 @@ type liveness struct {
 	resumed time.Time // end of the last silence
 }
 
-// observe notes that something has arrived, and reports whether it is a sign of life.
-func (l *liveness) observe(now time.Time, hb time.Duration) bool {
-	if now.Sub(l.last) > 3*hb {
+// observe notes that something has arrived, and reports whether it is a sign of life. answered is
+// Peer.AnsweredAt. If that is recent, only this stream was silent, as a follower's is until it leads.
+func (l *liveness) observe(now, answered time.Time, hb time.Duration) bool {
+	silence := 3 * hb
+	if now.Sub(l.last) > silence {
 		l.resumed = now
 	}
 	l.last = now
-	return l.resumed.IsZero() || now.Sub(l.resumed) >= hb
+	return l.resumed.IsZero() || now.Sub(l.resumed) >= hb || now.Sub(answered) <= silence
 }
 
 // errWrongSender is the reply to a request that names a node other than the stream's.
@@ -141,9 +143,12 @@ func (t *Transport) handleRPC(rpc raft.RPC, from *trackedConn, live *liveness) b
 		rpc.Respond(nil, errWrongSender)
 		return false
 	}
-	if now := time.Now(); live.observe(now, t.elector.Timeout()) {
-		t.elector.UpdatePeer(from.node, func(p *Peer) { p.SpokeAt = now })
-	}
+	now, hb := time.Now(), t.elector.Timeout()
+	t.elector.UpdatePeer(from.node, func(p *Peer) {
+		if live.observe(now, p.lastAnswered(), hb) {
+			p.SpokeAt = now
+		}
+	})
 	switch q := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		if isHeartbeat(q) {

@@ -18,7 +18,7 @@ func (e *Elector) ReunionWith(id string, within time.Duration) Reunion {
 	defer e.mu.Unlock()
 	p, lost := e.State.peers[id], e.State.lastContact
 	return Reunion{
-		Answered: !later(p.polledAt, later(p.AnsweredAt, p.ack.sent)).Before(lost.Add(e.Timeout())),
+		Answered: !later(p.polledAt, p.lastAnswered()).Before(lost.Add(e.Timeout())),
 		CutOff:   e.cutOffAt.After(lost) && time.Since(lost) < within,
 	}
 }

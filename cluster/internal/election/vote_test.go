@@ -58,7 +58,7 @@ func TestLateWordsAreNoSignOfLife(t *testing.T) {
 	} {
 		l, got := liveness{last: at(0)}, ""
 		for _, when := range c.at {
-			if l.observe(at(when), 200*ms) {
+			if l.observe(at(when), at(0), 200*ms) {
 				got += "y"
 			} else {
 				got += "n"
@@ -66,6 +66,17 @@ func TestLateWordsAreNoSignOfLife(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: %s, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+// A follower sends no requests. Its first heartbeats as the leader are acknowledged, and it relies on
+// that, so they must end its silence.
+func TestAnIdleStreamOfALivePeerIsNoSilence(t *testing.T) {
+	for answered, want := range map[int]bool{3990: true, 3400: true, 3399: false} {
+		l := liveness{last: at(0)}
+		if got := l.observe(at(4000), at(answered), 200*ms); got != want {
+			t.Errorf("answered at %d ms: a sign of life %t, want %t", answered, got, want)
 		}
 	}
 }
