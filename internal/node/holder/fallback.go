@@ -403,7 +403,10 @@ func (f *Fallback) interval(right cluster.HoldBasis, probing bool, seen cluster.
 func gatewayEvidence(net vip.ProbeResult, now time.Time) cluster.Gateway {
 	g := cluster.Gateway{Name: net.Asked, NotRequired: net.NotRequired, NoRouter: net.NoRouter}
 	if !net.LastAnswer.IsZero() {
-		g.Answers, g.Age, g.SteadyFor = true, now.Sub(net.LastAnswer), now.Sub(net.SteadySince)
+		g.Answers, g.Age = true, now.Sub(net.LastAnswer)
+	}
+	if net.Gateway { // SteadySince shows a break only when it is over
+		g.SteadyFor = now.Sub(net.SteadySince)
 	}
 	if !net.LosslessSince.IsZero() {
 		g.LosslessFor = now.Sub(net.LosslessSince)

@@ -91,7 +91,7 @@ func (p *two) Result() vip.ProbeResult {
 	defer p.mu2.Unlock()
 	s := p.net
 	if !p.dark {
-		s.LastAnswer, s.SteadySince = time.Now(), time.Now().Add(-time.Hour)
+		s.Gateway, s.LastAnswer, s.SteadySince = true, time.Now(), time.Now().Add(-time.Hour)
 	}
 	return s
 }
@@ -325,6 +325,23 @@ func TestAChallengerAcquiresTheAddressWithoutPublishingItsTerm(t *testing.T) {
 			t.Errorf("got\n%s\nwant\n%s", got, want)
 		}
 	})
+}
+
+// With a long timeout, a gateway may be overdue and yet recent enough for a holder. The probes may
+// then have gone unanswered because the challenger itself is cut off.
+func TestAChallengerWaitsDuringABreakInTheGatewaysReplies(t *testing.T) {
+	const slowBeat = 500 * time.Millisecond
+	now := time.Now()
+	for age, want := range map[time.Duration]cluster.Action{200 * time.Millisecond: cluster.ActAcquire, time.Second: cluster.ActWait} {
+		net := vip.ProbeResult{Gateway: want == cluster.ActAcquire, LastAnswer: now.Add(-age), SteadySince: now.Add(-time.Hour)}
+		e := cluster.Evidence{
+			Eligible: true, Carrier: true, Free: true, RunningFor: time.Hour, Gateway: gatewayEvidence(net, now),
+			PeerEvidence: cluster.PeerEvidence{Pair: true, Path: "gossip", KeepsToHoldTime: true, Silence: 3 * slowBeat},
+		}
+		if d := cluster.DecideFallback(e, slowBeat); d.Act != want {
+			t.Errorf("last reply %v ago: %v (%s), want %v", age, d.Act, d.Why, want)
+		}
+	}
 }
 
 func TestAHolderThatWasRefusedIsNoHolder(t *testing.T) {
