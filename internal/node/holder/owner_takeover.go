@@ -46,7 +46,8 @@ func (o *Owner) awaitAddresses(ctx context.Context, undrain func(context.Context
 		if o.isDrained() && o.canHold() {
 			err = undrain(ctx)
 		}
-		return err != nil || o.Role().State == Holding
+		// A term that has lost its lease keeps its role for a moment.
+		return err != nil || o.Role().State == Holding && o.announcer.State().Answering
 	})
 	if late == nil {
 		return err
