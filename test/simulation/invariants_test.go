@@ -169,6 +169,7 @@ func (s *site) endRest() {
 	s.openSessions()
 	for _, m := range s.all((*machine).runs) {
 		m.knowsHeld = slices.ContainsFunc(s.entries(virtual[1]), func(h *machine) bool { return h == m || h.hears(m) })
+		m.ordered = m.ordered && !m.hasQuorum() // an order ends when the other node is back
 	}
 	s.atRest, s.protected = true, s.isServed(virtual[0])
 }

@@ -66,8 +66,13 @@ func (c *steadyClient) visit() {
 	c.contested = twoServe && !known && c.server.IsValid() && c.replicated.Before(c.visited)
 	got := c.openSession(m, netip.AddrPortFrom(virtual[0], stickyPort))
 	if got == nil || p.dead {
-		if !known || !m.reachesServers() { // the node may have chosen another server
+		if !known { // the node may have chosen another server
 			c.forget()
+		}
+		if !m.reachesServers() { // its attempts may put any client's server on the blacklist
+			for _, o := range s.steadyClients {
+				o.forget()
+			}
 		}
 		return
 	}
