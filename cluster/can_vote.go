@@ -118,21 +118,17 @@ var errNotElectable = errors.New("the holder's disk has failed, and no majority 
 
 // confirmElectable returns nil if the successor can be elected without this node's vote: it has just
 // completed a sync, and so has a majority of the voters, all of which it hears. A leader that holds
-// nothing has nothing to lose, and takes the report of an older node for its sync. For a detour it also
-// counts the prospects that only the successor hears.
-func (t *Transfers) confirmElectable(ctx context.Context, c *raftCore, plan transferPlan) error {
-	voters, successor := election.Voters(c.raft), t.peers.get(plan.to)
+// nothing has nothing to lose, and takes the report of an older node for its sync.
+func (t *Transfers) confirmElectable(ctx context.Context, c *raftCore, to string) error {
+	voters, unheard := election.Voters(c.raft), t.peers.get(to).Unheard
 	elect := func(synced []string) bool {
 		holds := t.self.status.load().holder.Holding
 		ids := slices.DeleteFunc(slices.Clone(voters), func(id string) bool {
 			p := t.peers.get(id)
-			if id != c.id && !p.alive() {
-				return holds || !plan.detour || !slices.Contains(successor.Prospects, parseID(id))
-			}
 			counts := p.SyncsOnRequest && slices.Contains(synced, id) || !p.SyncsOnRequest && !holds
-			return !p.canVote() || !counts || slices.Contains(successor.Unheard, parseID(id))
+			return !p.canVote() || !counts || slices.Contains(unheard, parseID(id))
 		})
-		return slices.Contains(ids, plan.to) && hasMajority(len(voters), len(ids))
+		return slices.Contains(ids, to) && hasMajority(len(voters), len(ids))
 	}
 	if !elect(voters) || !elect(t.peers.syncedVoters(ctx, c, elect)) {
 		return errNotElectable

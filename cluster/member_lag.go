@@ -30,9 +30,6 @@ func (t *peerTable) recordLag(id ID, own uint64, hasLeader bool) {
 	})
 }
 
-// Lags reports whether this node still lacks an entry that a live peer had applied one report earlier.
-func (n *Node) Lags() bool { return n.peers.ownLag().lasted > 0 }
-
 // ownLag returns this node's longest lag behind a live peer.
 func (t *peerTable) ownLag() (longest lag) {
 	for _, p := range t.all() {

@@ -120,7 +120,7 @@ func (t *Transfers) transferLeadership(ctx context.Context, c *raftCore, plan tr
 		}
 	}
 	if plan.raftBlocked = c.elector.DiskStuck(); plan.raftBlocked { // otherwise the barrier shows it
-		if err := t.confirmElectable(ctx, c, plan); err != nil {
+		if err := t.confirmElectable(ctx, c, plan.to); err != nil {
 			return err
 		}
 	}

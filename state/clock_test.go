@@ -16,10 +16,8 @@ type clocked struct {
 	wrong   time.Duration
 }
 
-func never() bool { return false }
-
 func newClocked(m *Machine, wrong time.Duration) *clocked {
-	return &clocked{NewClock(func() Time { return m.View().Time }, never), m, wrong}
+	return &clocked{NewClock(func() Time { return m.View().Time }), m, wrong}
 }
 
 // now is the time on the wall of this node.
@@ -90,7 +88,7 @@ func TestClockOfANodeIsADayWrong(t *testing.T) {
 func TestClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var agreed Time
-		c := NewClock(func() Time { return agreed }, never)
+		c := NewClock(func() Time { return agreed })
 		is := func(what string, want Time) {
 			t.Helper()
 			if got := c.At(time.Now()); got != want {
@@ -111,35 +109,11 @@ func TestClock(t *testing.T) {
 		is("who is ahead is followed", 5_060_000)
 		time.Sleep(time.Hour)
 		agreed = 5_061_000
-		is("who comes from the past is not followed at once", 8_660_000)
-		time.Sleep(time.Second)
-		agreed = 5_062_000
-		is("nor with its next command", 8_661_000)
-		time.Sleep(time.Second)
-		is("but when the lag has lasted", 5_063_000)
+		is("who comes from the past is followed", 5_061_000)
 	})
 	if now := time.Now(); (*Clock)(nil).At(now) != At(now) {
 		t.Error("no clock is the wall clock")
 	}
-}
-
-// A node that was stuck for an hour applies that hour's entries in ten seconds.
-func TestClockDoesNotFollowOldEntries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		agreed, stale := Time(5_000_000), true
-		c := NewClock(func() Time { return agreed }, func() bool { return stale })
-		began, first := time.Now(), c.At(time.Now())
-		time.Sleep(time.Hour)
-		for range 20 {
-			want := first + Time(time.Since(began).Milliseconds())
-			agreed = min(agreed+361_000, want)
-			stale = agreed < want
-			if got := c.At(time.Now()); got != want {
-				t.Fatalf("at the entry of %d: %d, want %d", agreed, got, want)
-			}
-			time.Sleep(time.Second)
-		}
-	})
 }
 
 // The first command takes its time from the wall clock, and when it is committed that is
@@ -147,7 +121,7 @@ func TestClockDoesNotFollowOldEntries(t *testing.T) {
 func TestClockDoesNotGoBackAtTheFirstCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		agreed := Time(0)
-		c := NewClock(func() Time { return agreed }, never)
+		c := NewClock(func() Time { return agreed })
 		proposed := c.At(time.Now())
 		time.Sleep(3 * time.Millisecond)
 		before := c.At(time.Now())

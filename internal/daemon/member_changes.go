@@ -126,8 +126,6 @@ func (m *member) recordHealth(ctx context.Context, c state.Command) (state.Resul
 // followsDNS reports whether this node looks up the names of servers.
 func (m *member) followsDNS() bool { return m.standing().verdict(jobDNS) != refused }
 
-func (m *member) lags() bool { return m.node.Lags() }
-
 func (m *member) usableLevel() state.Level { return m.node.View().Level() }
 
 // withLevel refuses a command that needs a higher state level. Only the leader raises the level,

@@ -23,8 +23,6 @@ type node interface {
 	upgrade(ctx context.Context, by string) (string, error)
 	// takeoverStore returns the store that a takeover passes on, or why there can be no takeover.
 	takeoverStore() (*standalone.Store, error)
-	// lags reports whether another node has applied commands that this one still lacks.
-	lags() bool
 	counters(metrics.Sink)
 }
 

@@ -106,8 +106,6 @@ func (n standaloneNode) withLevel(c state.Command) (state.Command, error) {
 
 func (standaloneNode) usableLevel() state.Level { return state.NewestLevel }
 
-func (standaloneNode) lags() bool { return false }
-
 func (n standaloneNode) counters(m metrics.Sink) {
 	stateIndex(n, m)
 	st := n.Status()

@@ -229,7 +229,7 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 // setNode makes this process a standalone node or a member.
 func (d *daemon) setNode(n node, c committer, s stateStore) {
 	d.node, d.committer, d.state = n, c, s
-	d.clock = state.NewClock(func() state.Time { return s.View().Time }, n.lags)
+	d.clock = state.NewClock(func() state.Time { return s.View().Time })
 	d.file.state, d.file.clock, d.file.committer = s, d.clock, c
 }
 

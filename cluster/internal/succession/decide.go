@@ -90,11 +90,10 @@ func (s Situation) detour() Decision {
 
 // Substitutes returns the voters that should lead instead of a leader whose disk is stuck, even if they
 // are no successors. It gives up nothing that way: either it has not caught up, and so cannot take the
-// addresses, or the nodes serve without a lease, or only a detour leads to a possible holder.
+// addresses, or the nodes serve without a lease.
 func (s Situation) Substitutes(caughtUp bool) (ids []string) {
-	via := s.detour().To
 	for _, n := range s.Others {
-		useless := !caughtUp || s.OwnCapacity().IsZero() && (n.isLeaseless() || n.ID == via)
+		useless := !caughtUp || s.OwnCapacity().IsZero() && n.isLeaseless()
 		if useless && !s.Self.Holding && n.Voter && n.Alive && !n.DiskStuck {
 			ids = append(ids, n.ID)
 		}

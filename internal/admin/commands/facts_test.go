@@ -41,7 +41,7 @@ func looker(t testing.TB, clients int) *Handler {
 		}
 	}
 	return New(Config{
-		Daemon: alone{}, State: store, Clock: state.NewClock(func() state.Time { return 0 }, nil), Log: slog.New(slog.DiscardHandler),
+		Daemon: alone{}, State: store, Clock: state.NewClock(func() state.Time { return 0 }), Log: slog.New(slog.DiscardHandler),
 		Proxy: proxy.New(proxy.Options{}), Direct: direct.New(direct.Options{Log: slog.New(slog.DiscardHandler)}),
 	})
 }

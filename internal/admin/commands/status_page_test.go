@@ -166,7 +166,7 @@ func TestReportOfWhatTheDataPlaneDoesNotHave(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := New(Config{
-		Daemon: alone{}, State: store, Clock: state.NewClock(func() state.Time { return 0 }, nil),
+		Daemon: alone{}, State: store, Clock: state.NewClock(func() state.Time { return 0 }),
 		Proxy: proxy.New(proxy.Options{}), Direct: direct.New(direct.Options{Log: slog.New(slog.DiscardHandler)}),
 	})
 	view, err := store.View().Preview(state.Command{Ops: []state.Op{
