@@ -87,8 +87,12 @@ func clusterOutput(t *testing.T, bin string) map[string]string {
 		got["notify"] = strings.ReplaceAll(calls[max(last, 0):], "fault shop ~\n", "")
 		return last >= 0 && strings.HasSuffix(calls, "standby shop ~\n")
 	})
+	status, err := c.Ask(t.Context(), holder, "cluster", "json") // the keys depend on the node's role
+	if err != nil {
+		t.Fatal(err)
+	}
 	var all any
-	if err := json.Unmarshal([]byte(ask("cluster", "json")), &all); err != nil {
+	if err := json.Unmarshal([]byte(status), &all); err != nil {
 		t.Fatal(err)
 	}
 	// Whether a connection was refused while the nodes started, a node still waits, or another move would
