@@ -1,6 +1,8 @@
 package affinity
 
 import (
+	"bytes"
+	"runtime"
 	"sync"
 	"testing"
 
@@ -53,6 +55,33 @@ func TestClientsShareNoLock(t *testing.T) {
 	}
 	if served < 7 {
 		t.Errorf("%d of 9 clients were served, want at least 7", served)
+	}
+}
+
+// The look-up of an expired client takes the lock of its counters, which holds it up at the right moment.
+func TestAClientThatIsSavedDuringItsLookUpIsNotNew(t *testing.T) {
+	for _, want := range []int{2, state.None} {
+		store, at := newFakeStore(t, set(state.OptTracking, 10))
+		save := func(server int, when state.Time) {
+			store.machine.Apply(state.Command{Time: when, Ops: []state.Op{state.Visits{Service: at.id, Clients: []state.Visit{{Client: clientN(0), Server: server}}}}})
+		}
+		save(1, present())
+		later, got := present()+60_000, make(chan int)
+		counters, _ := at.counters.lock(0)
+		go func() {
+			server, _ := at.Record(clientN(0), later)
+			got <- server
+		}()
+		for stacks := make([]byte, 1<<20); !bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("latestPossibleUse")); {
+			runtime.Gosched()
+		}
+		if want != state.None {
+			save(want, later)
+		}
+		counters.mu.Unlock()
+		if server := <-got; server != want {
+			t.Errorf("got server %d, want %d", server, want)
+		}
 	}
 }
 
