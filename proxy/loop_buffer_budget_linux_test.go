@@ -1,14 +1,20 @@
 package proxy
 
 import (
+	"bufio"
+	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"pen/proxy/internal/sock"
+	"pen/state"
 )
 
 // pour writes until the connection fails.
@@ -186,5 +192,65 @@ func TestResetIsLeftToTheLoopOfTheStalledReader(t *testing.T) {
 	left, freed := own.resetStalled([]blockedConn{{loop: own, bytes: 1000, stalled: -time.Second}}, 100)
 	if asked := other.buffers.asked.Load(); len(left) != 1 || freed != 0 || !asked {
 		t.Errorf("%d left, %d bytes freed, other loop asked: %v; want 1, 0, true", len(left), freed, asked)
+	}
+}
+
+// newLongPolls starts a service with http_reuse and a budget of 4 MiB. Its server answers /poll when
+// finish is called, and /download without end. poll returns a client whose request, with a cookie of
+// that size, waits on a connection from the pool.
+func newLongPolls(t *testing.T) (s *testProxy, poll func(size int) duplex, finish func()) {
+	polled := make(chan struct{}, 1)
+	waiting, finish := context.WithCancel(t.Context())
+	s = newWeb(t, Options{Memory: 16 << 20}, startServer(t, loopback, func(c duplex) {
+		for in := bufio.NewReader(c); ; io.WriteString(c, "HTTP/1.1 204 No Content\r\n\r\n") {
+			switch r, err := http.ReadRequest(in); {
+			case err != nil:
+				return
+			case r.URL.Path == "/poll":
+				polled <- struct{}{}
+				<-waiting.Done()
+			case r.URL.Path == "/download":
+				io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\n")
+				pour(c)
+			}
+		}
+	}))
+	s.apply(state.SetLevel{Level: state.NewestLevel})
+	s.set(state.OptHTTPReuse, state.Bool(true))
+	return s, func(size int) duplex {
+		c := s.answers("a.test/", http.StatusNoContent)
+		fmt.Fprintf(c, "GET /poll HTTP/1.1\r\nHost: a.test\r\nCookie: %s\r\n\r\n", strings.Repeat("x", size))
+		select {
+		case <-polled:
+		case <-time.After(hangs):
+			t.Fatal("the poll has not reached the server")
+		}
+		return c
+	}, finish
+}
+
+func TestLargeWaitingRequestsCountInTheBudget(t *testing.T) {
+	s, poll, finish := newLongPolls(t)
+	c := poll(20_000)
+	eventually(t, "its copy is measured", func() bool { return s.Buffers().Bytes >= bufferSize })
+	finish()
+	if got := headStatus(t, bufio.NewReader(c), ""); got != http.StatusNoContent {
+		t.Errorf("within the budget: got status %d, want 204", got)
+	}
+	eventually(t, "the budget is free", func() bool { return s.Buffers().Bytes == 0 })
+}
+
+func TestLongPollsOutliveAFullBudget(t *testing.T) {
+	s, poll, finish := newLongPolls(t)
+	polls := []duplex{poll(100), poll(15_000)}
+	for range 100 {
+		io.WriteString(s.dial(), requestFor("a.test/download"))
+	}
+	eventually(t, "some are reset", func() bool { return s.Buffers().Resets > 0 })
+	finish()
+	for _, c := range polls {
+		if got := headStatus(t, bufio.NewReader(c), ""); got != http.StatusNoContent {
+			t.Errorf("got status %d, want 204", got)
+		}
 	}
 }
