@@ -57,6 +57,34 @@ func TestGettingStartedUnderLoad(t *testing.T) {
 	t.Logf("%d HTTPS requests", sent)
 }
 
+// TestGettingStartedWithTwoMachines follows that page for a pair as far as HTTPS, and then cuts the
+// holder's power. The survivor serves the visitor from the same server, with the same certificate.
+func TestGettingStartedWithTwoMachines(t *testing.T) {
+	rig.Slow(t)
+	o := startedAs(t, "Start two machines", 2)
+	o.open("getting-started.md", "See the address move")
+	table, fetch, _ := strings.Cut(o.nextBlock(), "\n")
+	o.typeBlock(o.nodes[0], table, "HOLDER", "2 of 2 alive")
+	o.clientGets(strings.Fields(fetch), "web")
+	o.addsOwnCertificate()
+	o.well()
+
+	visit := []string{"curl", "-sSf", "--cacert", o.Dir + "/www.crt", "https://10.0.0.10/"}
+	page, err := o.RunClient(t.Context(), visit...)
+	must(t, err)
+	server := first(t, `(web\d)`, []byte(page))
+	holder, survivor := o.holder(o.nodes...), o.standby()
+	must(t, holder.PowerOff())
+	survivor.says("HOLDER(fallback)", "cluster")
+	o.clientGets(visit, server)
+	survivor.inside("penctl cluster force service site server web1 max 100")
+
+	must(t, holder.PowerOn())
+	o.start(holder)
+	holder.says(" max 100 ", "service site server web1")
+	o.clientGets(visit, server)
+}
+
 // oneCommand types the next block, which must be a single call of penctl.
 func (o *operator) oneCommand(m *machine, want ...string) {
 	o.t.Helper()

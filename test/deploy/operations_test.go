@@ -146,25 +146,31 @@ func (o *operator) visitorGets(status string) {
 // slowTiming is added to the page's settings, because the machines share their processors.
 const slowTiming = "timing wan"
 
-// gettingStarted starts that page's first cluster, without the packages: see test/packages.
+// gettingStarted starts that page's cluster of three nodes.
 func gettingStarted(t *testing.T) *operator {
 	t.Helper()
+	return startedAs(t, "Start three machines", 3)
+}
+
+// startedAs follows a section of getting-started.md, without the packages: see test/packages.
+func startedAs(t *testing.T, section string, nodes int) *operator {
+	t.Helper()
 	needPrograms(t, "curl", "openssl")
-	o := &operator{site: newSiteWith(t, 3, "", readUnit(t, "pen.service"))}
+	o := &operator{site: newSiteWith(t, nodes, "", readUnit(t, "pen.service"))}
 	for i, m := range o.nodes {
 		m.installed(4100 + i)
 		must(t, os.Symlink(m.at("run"), m.at("system/run/pen")))
 	}
 	a := o.nodes[0]
-	printed := a.inside("pen --init --" + slowTiming + first(t, `(?m)^pen --init(.*)$`, docsPage(t, "getting-started.md")))
-	lines := regexp.MustCompile(`(?m)^  (.*)$`).FindAllStringSubmatch(printed, 4)
-	for _, line := range lines[:3] {
+	printed := a.inside("pen --init --" + slowTiming + first(t, `(?m)^pen --init(.*)$`, []byte(o.open("getting-started.md", section))))
+	lines := regexp.MustCompile(`(?m)^  (.*)$`).FindAllStringSubmatch(printed, nodes+1)
+	for _, line := range lines[:nodes] {
 		a.inside(line[1])
 	}
 	for _, m := range o.nodes {
 		o.start(m)
 	}
-	a.inside(lines[3][1])
+	a.inside(lines[nodes][1])
 	o.well()
 	o.answers(address, "web")
 	return o

@@ -22,19 +22,21 @@ type walk struct {
 	whole  time.Duration
 }
 
-// open takes the blocks of commands of a chapter of docs/getting-started.md.
-func open(t *testing.T, chapter string) *walk {
+// open takes the blocks of commands of some chapters of docs/getting-started.md.
+func open(t *testing.T, chapters ...string) *walk {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/getting-started.md")
 	must(t, err)
-	_, text, found := strings.Cut(string(page), "\n## "+chapter+"\n")
-	if !found {
-		t.Fatalf("docs/getting-started.md has no chapter %q", chapter)
-	}
-	text, _, _ = strings.Cut(text, "\n## ")
 	w := &walk{t: t}
-	for _, m := range regexp.MustCompile("(?ms)^```sh\n(.*?)\n```$").FindAllStringSubmatch(text, -1) {
-		w.blocks = append(w.blocks, m[1])
+	for _, chapter := range chapters {
+		_, text, found := strings.Cut(string(page), "\n## "+chapter+"\n")
+		if !found {
+			t.Fatalf("docs/getting-started.md has no chapter %q", chapter)
+		}
+		text, _, _ = strings.Cut(text, "\n## ")
+		for _, m := range regexp.MustCompile("(?ms)^```sh\n(.*?)\n```$").FindAllStringSubmatch(text, -1) {
+			w.blocks = append(w.blocks, m[1])
+		}
 	}
 	return w
 }
@@ -70,11 +72,11 @@ func (w *walk) types(m *machine, block string, want ...string) (out string) {
 	return out
 }
 
-// The first chapter of docs/getting-started.md: three machines serve, one is killed, all are
+// The first chapters of docs/getting-started.md: three machines serve, one is killed, all are
 // upgraded. Nothing is typed that the page or pen does not tell. `go test -v -run TestManual` prints
 // the time of each step.
 func TestManual(t *testing.T) {
-	w := open(t, "Three machines in ten minutes")
+	w := open(t, "Build the packages", "Start three machines", "See the address move")
 	dir := packages(t)
 	for _, program := range []string{"ip", "apt", "curl"} {
 		need(t, program)
