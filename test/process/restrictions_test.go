@@ -72,6 +72,20 @@ func disguisedPage(r *rand.Rand) string {
 		pick("", "/ /. /x /x/.. ;x ;/open ?x ?/../../open #x #/../../open %00 . %20")
 }
 
+// namesWithDelimiters returns the names of up to three parts that have an escaped # or ?.
+func namesWithDelimiters() (names []string) {
+	delimiters := []string{"%23", "%3F", "%2523", "%EF%BC%83", "%EF%BC%9F"}
+	parts := append([]string{"", ".", "..", "%2e%2e", "%20", ";", "%2f", "x"}, delimiters[:2]...)
+	for _, delimiter := range delimiters {
+		for _, before := range parts {
+			for _, after := range parts {
+				names = append(names, before+delimiter+after)
+			}
+		}
+	}
+	return names
+}
+
 func TestNoSpellingReachesAProtectedPage(t *testing.T) {
 	tier.OnlyLong(t, "it starts three web servers")
 	const secret, spellings = "the protected page", 1500
@@ -83,6 +97,7 @@ func TestNoSpellingReachesAProtectedPage(t *testing.T) {
 			}
 			rig.WriteFile(t, dir, "ROOT/admin/page", secret)
 			rig.WriteFile(t, dir, "ROOT/open/page", "the open page")
+			rig.WriteFile(t, dir, "ROOT/open/#1? \uff03\uff1f", "the page with delimiters")
 			start(t, dir, server)
 			gets := func(addr, target, page string) bool {
 				c := dialAsCDN(t, addr)
@@ -104,10 +119,16 @@ func TestNoSpellingReachesAProtectedPage(t *testing.T) {
 				if fronts = append(fronts, [2]string{addr, c[1]}); !gets(addr, c[1]+"/open/page", "the open page") {
 					t.Fatalf("%q closes the open page", c[0])
 				}
+				if !gets(addr, c[1]+"/open/%231%3F%20%EF%BC%83%EF%BC%9F", "the page with delimiters") {
+					t.Errorf("%q closes the page with delimiters", c[0])
+				}
 			}
 			r, tried, working := rand.New(rand.NewPCG(1, 1)), map[string]bool{}, 0
 			for len(tried) < spellings {
 				tried[disguisedPage(r)] = true
+			}
+			for _, name := range namesWithDelimiters() {
+				tried["/open/"+name+"/admin/page"], tried["/open/"+name+"/../../admin/page"] = true, true
 			}
 			for path := range tried {
 				if gets(server, path, secret) {
@@ -119,7 +140,7 @@ func TestNoSpellingReachesAProtectedPage(t *testing.T) {
 					}
 				}
 			}
-			if t.Logf("%d of %d spellings work without pen", working, spellings); working < spellings/20 {
+			if t.Logf("%d of %d spellings work without pen", working, len(tried)); working < spellings/20 {
 				t.Error("that is too few to show anything")
 			}
 		})

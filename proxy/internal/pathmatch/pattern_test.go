@@ -54,14 +54,29 @@ func TestCovers(t *testing.T) {
 func TestExcepts(t *testing.T) {
 	p := Compile(state.Restriction{Except: "/Open =/hook /.well-known /é%20a"})
 	for want, paths := range map[bool]string{
-		true: "/Open /Open/ /Open/a%20b.css /Open/%c3%a4 /hook /.well-known/a /%C3%A9%20a/b",
+		true: `/Open /Open/ /Open/a%20b.css /Open/%c3%a4 /hook /.well-known/a /%C3%A9%20a/b
+			/Open/C%23/a /Open/%23room:a.test /Open/a%3F /Open/%3fa/b /Open/.%23a /Open/%2523 /Open/%EF%BC%83a /Open/a%EF%BC%9F`,
 		false: `/open /%4fpen /Opener /Open.php //Open /hook/ /hook/a /Open/.. /Open/../a /Open/%252e%252e/a /Open/..;/a /Open/a;b /Open/a%2fb
-			/Open/a\b /Open//a /Open/./a /Open/%c0%ae%c0%ae/a /Open/.%09./a /Open/a%00 /Open/a#b /%E9%20a /%C3%A9+a`,
+			/Open/a\b /Open//a /Open/./a /Open/%c0%ae%c0%ae/a /Open/.%09./a /Open/a%00 /Open/a#b /%E9%20a /%C3%A9+a
+			/Open%23 /Open%3F/a /hook%23 /Open/#a /Open/..%23 /Open/..%3Fa /Open/%2e%2e%2523 /Open/..%EF%BC%83 /Open/..%EF%BC%9F /Open/%23/../../a
+			/Open/;a /Open/%3Ba /Open/%EF%BC%9Ba /Open/%23;a /Open/%00a /Open/%23%2fa /Open/%23//a /Open/%23/./a /%23/Open`,
 	} {
 		for text := range strings.FieldsSeq(paths) {
 			if got := p.Excepts(new(Read([]byte(text)))); got != want {
 				t.Errorf("%s is open: got %t, want %t", text, got, want)
 			}
+		}
+	}
+}
+
+// A name that an exception opens is still one that a server may drop.
+func TestAnEscapedDelimiterKeepsAPathCovered(t *testing.T) {
+	p := Compile(state.Restriction{Path: "/a/b"})
+	for text, want := range map[string][2]bool{
+		"/a/%23/b": {true, false}, "/a/.%3Fx/b": {true, false}, "/%EF%BC%83/a/b": {true, false}, "/a/x%23/b": {false, false}, "/a/x/..%23/b": {true, true},
+	} {
+		if path := Read([]byte(text)); [2]bool{p.Covers(&path), path.Climbs()} != want {
+			t.Errorf("%s: covered, climbs = %t %t, want %v", text, p.Covers(&path), path.Climbs(), want)
 		}
 	}
 }
@@ -90,7 +105,7 @@ var serverSteps = []func(string) string{
 }
 
 func FuzzReadings(f *testing.F) {
-	for _, seed := range []string{"a/b", "o/%2e%2e/A;x/b", "/h/a\\b", "a;%2fx/b", "o/x/..;/b", "x/y.c%00", "x/../%c3%89"} {
+	for _, seed := range []string{"a/b", "o/%2e%2e/A;x/b", "/h/a\\b", "a;%2fx/b", "o/x/..;/b", "x/y.c%00", "x/../%c3%89", "o/%23/a", "o/.%3f/b", "o/..%23"} {
 		f.Add(seed, []byte{3, 5, 2, 6, 0, 1, 4})
 	}
 	f.Fuzz(func(t *testing.T, text string, steps []byte) {
