@@ -105,6 +105,36 @@ func TestBytesWithoutALease(t *testing.T) {
 	}
 }
 
+// A stream has no socket of its own that could show the virtual address.
+func TestAnHTTP2RequestWaitsForTheLease(t *testing.T) {
+	needNativeSockets(t)
+	var accepted, arrived atomic.Bool
+	s := newWeb(t, Options{Virtual: onVirtual}, startServer(t, loopback, func(c duplex) {
+		accepted.Store(true)
+		if _, err := http.ReadRequest(bufio.NewReader(c)); err == nil {
+			arrived.Store(true)
+		}
+	}))
+	s.apply(state.SetLevel{Level: state.NewestLevel})
+	s.RelayUntil(time.Now())
+	client := &http.Transport{Protocols: new(http.Protocols)}
+	client.Protocols.SetUnencryptedHTTP2(true)
+	defer client.CloseIdleConnections()
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	sending.Go(func() {
+		if r, err := (&http.Client{Transport: client, Timeout: hangs}).Get("http://" + s.Address("")); err == nil {
+			r.Body.Close()
+		}
+	})
+	eventually(t, "the server is connected", accepted.Load)
+	if time.Sleep(100 * time.Millisecond); arrived.Load() {
+		t.Error("the request was relayed without a lease")
+	}
+	s.RelayUntil(time.Now().Add(time.Hour))
+	eventually(t, "the request arrives", arrived.Load)
+}
+
 func TestClientsOfOwnAddressesNeedNoLease(t *testing.T) {
 	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
 	s.RelayUntil(time.Now())
