@@ -1,0 +1,22 @@
+// Package proxy is the data plane: it accepts clients, chooses a server for each and moves bytes
+// between the two until both are done. A service carries TCP streams or UDP datagrams.
+//
+// It promises that a client's bytes arrive whole and in order or not at all, that EOF is forwarded
+// as EOF and a reset as a reset, that memory and descriptors stay within bounds whatever clients
+// do, and that no change of settings interrupts a relayed connection or a request. Each further HTTP
+// request gets the current settings (arrival.go). A change of listeners opens the new ones before it
+// closes the old ones. On standby the proxy keeps its listeners open without accepting, so that taking
+// over is quick and cannot fail; when it stops serving, it resets every connection. `serve_standby`
+// exempts clients from both, see Mode.
+//
+// A connection is accepted, let in (admission.go), perhaps routed to another service (route.go),
+// and given a server (package backend). If the connect fails the server is marked and the next one
+// is tried. Then its bytes are relayed until both sides have ended (conn_end.go) or it is idle
+// (timeouts.go).
+//
+// Replication is left out: settings, failure marks of servers and the affinity tables come from
+// package state, and the proxy's changes to them go back through Options.Propose.
+//
+// The bytes are moved by event loops (loop_*.go), over the sockets of package sock. DESIGN.md
+// begins with a table of the files.
+package proxy
