@@ -65,6 +65,7 @@ func (x *httpExchange) authenticate(d *destination, to *frontend, lines []*restr
 		case r.Kind == state.RestrictForward:
 			w = w.orNew()
 			request, begin := forwardauth.Request{Head: head, Target: http1.TargetOf(head), Client: x.Client(), Secure: x.IsHTTPS()}, len(w.queries)
+			request.HostField = x.queryHost(r, head)
 			if w.queries = r.gateway.AppendQuery(w.queries, &request); w.queries == nil || misleads {
 				*d = badTarget(errUnclearTarget)
 				return
@@ -90,6 +91,16 @@ func (x *httpExchange) authenticate(d *destination, to *frontend, lines []*restr
 		w.admitted = *d
 		d.service, d.answerer, d.cause, d.response, d.auth = nil, to, AuthFailed, authUnavailable, w
 	}
+}
+
+// queryHost returns the Host line of r's query, or nothing if that is the client's. No other rule of the
+// asked service applies, since one could remove the client's credentials.
+func (x *httpExchange) queryHost(r *restriction, head []byte) []byte {
+	if !r.gateway.SetsHost || r.asked == nil {
+		return nil
+	}
+	rules := cmp.Or(r.asked.httpRules.Load(), &noHTTPRules)
+	return x.HostField(head, &http1.Edits{Routed: rules.headers, Port: x.localPort(), Subject: x.from.subject, Certificate: x.from.certificate})
 }
 
 // takesCredentials reports whether the clients of entry f may send what an auth line checks.

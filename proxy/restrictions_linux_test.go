@@ -155,6 +155,25 @@ var restrictionScenarios = []httpScenario{
 		s.want(s.do("GET", "/fields/Remote-User", nil, append(forged, basicAuth("bob:secret")...)...), "200 [ann]")
 		s.want(s.do("GET", "/fields/Open/%2e%2e/%2e%2e/a", nil, forged...)[:3], "400")
 	}},
+	{name: "auth forward with host follows the gateway's rule for Host, and no other", run: func(s *httpRig) {
+		s.askGateway("/", webServer(s.t, func(w http.ResponseWriter, r *http.Request) {
+			w.WriteHeader(http.StatusFound)
+			fmt.Fprint(w, r.Host, " ", r.Header["X-Forwarded-Host"], r.Header["Cookie"], r.Header["Added"])
+		})...)
+		asks := func(words, want string) {
+			s.t.Helper()
+			s.restrict("", state.Restriction{Kind: state.RestrictForward, Value: "sso", URI: "/", Headers: words})
+			s.want(s.do("GET", "/", nil, "Cookie", "a=1"), "302 "+want+" [localhost] [a=1] []")
+		}
+		asks("host", "localhost")
+		s.rule("sso", "request set Host auth.test", "request remove Cookie", "request set Added x", "request set X-Forwarded-Host x")
+		asks("Remote-User", "localhost")
+		asks("Remote-User host", "auth.test")
+		s.rule("sso", "request set host auth.$host")
+		asks("host", "auth.localhost")
+		s.rule("sso", "request set Host $client_cert_subject")
+		asks("host", "localhost")
+	}},
 	{name: "auth forward holds bodies until the verdict, and waits for a slot", run: func(s *httpRig) {
 		sso, data, done := s.askSite("/later/ok"), make([]byte, 100<<10), make(chan struct{})
 		s.apply(setIn("sso", state.OptConnMax, state.Int(2)), setIn("sso", state.OptResponseTimeout, state.Int(60_000)))

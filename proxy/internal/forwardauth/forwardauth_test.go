@@ -18,7 +18,7 @@ func wire(text string) string { return strings.ReplaceAll(text, "|", "\r\n") }
 
 func query(text string) string {
 	head := []byte(wire(text))
-	return string(gateway.AppendQuery(nil, &Request{head, http1.TargetOf(head), netip.MustParseAddr("fe80::1%eth0"), true}))
+	return string(gateway.AppendQuery(nil, &Request{head, http1.TargetOf(head), netip.MustParseAddr("fe80::1%eth0"), true, nil}))
 }
 
 func TestQuery(t *testing.T) {

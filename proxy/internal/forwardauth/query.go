@@ -14,6 +14,8 @@ import (
 
 // Gateway is what an `auth forward` line says of the exchange. It is immutable.
 type Gateway struct {
+	SetsHost bool // its queries are to have a Request.HostField
+
 	uri      string
 	identity []string
 	withheld []string // see withholds
@@ -28,7 +30,7 @@ var describing = []string{
 
 // New returns the gateway of a RestrictForward that has passed its Check.
 func New(r state.Restriction) *Gateway {
-	g := &Gateway{uri: r.URI, identity: strings.Fields(r.Headers)}
+	g := &Gateway{SetsHost: r.SetsHost(), uri: r.URI, identity: r.Identity()}
 	// A gateway may replace the client's credentials, but has to see them first.
 	g.withheld = slices.DeleteFunc(g.Reserved(), func(name string) bool { return strings.EqualFold(name, "Authorization") })
 	g.withheld = append(g.withheld, "Content-Length", "Expect", "Range", "TE", "Trailer")
@@ -63,16 +65,21 @@ type Request struct {
 	Target http1.Target
 	Client netip.Addr // invalid: it has no address
 	Secure bool
+
+	HostField []byte // a whole line that replaces the client's Host; empty: that stays
 }
 
 // AppendQuery appends a whole request for the gateway. It returns nil if r has no Host header that is safe
 // in a URL.
 func (g *Gateway) AppendQuery(out []byte, r *Request) []byte {
 	out = append(append(append(out, "GET "...), g.uri...), " HTTP/1.1\r\n"...)
+	out = append(out, r.HostField...)
 	var host []byte
 	for name, value := range http1.Fields(r.Head) {
 		if http1.SameRequestField(name, "Host") {
-			host = value
+			if host = value; len(r.HostField) > 0 {
+				continue
+			}
 		}
 		if !g.withholds(name) && !http1.IsHopByHop(name, value) {
 			out = appendField(out, name, value)
