@@ -123,7 +123,7 @@ func TestCheckFinds(t *testing.T) {
 
 func TestAControlACLWithoutLoopbackIsReported(t *testing.T) {
 	for more, want := range map[string]int{
-		"": 1, "web 8081\n": 1, "metrics *:9100\n": 1, "metrics 10.0.0.9:9100\n": 0, "web 8081\nacl admin permit 127.0.0.0/8\n": 0, "acl admin deny 127.0.0.1\n": 0,
+		"": 1, "web 8081\n": 1, "metrics *:9100\n": 1, "metrics 10.0.0.9:9100\n": 0, "web 8081\nacl admin permit 127.0.0.0/8\n": 0, "acl admin deny 127.0.0.1\nacl admin deny 10.0.0.0/8\n": 0,
 	} {
 		r := checked(t, goodConf+"acl admin permit 10.0.0.5\ncontrol_acl admin\n"+more)
 		if len(r) != want || !r.OK() || want > 0 && !strings.HasSuffix(r[0].What, "add `acl admin permit 127.0.0.1`") {
