@@ -1,6 +1,9 @@
 package importer
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestServicesOfOneStickTableAgree(t *testing.T) {
 	const (
@@ -18,5 +21,35 @@ func TestServicesOfOneStickTableAgree(t *testing.T) {
 		{"backend for the table", "stick on src table t; backend t; stick-table type ip size 1k expire 1h", []string{"tracking 3600\n", "!warning"}},
 	} {
 		c.run(t, "haproxy.cfg", "defaults; mode tcp; listen w; bind :80; "+servers, "")
+	}
+}
+
+func TestDataPortsGetNoBlacklist(t *testing.T) {
+	const (
+		checked = "server a 10.0.0.1 check port 21; server b 10.0.0.2 check port 21; "
+		sticky  = "stick-table type ip size 1k expire 1h; stick on src; "
+		data    = "listen data; bind :50000; "
+	)
+	for _, c := range []struct {
+		name, text string
+		spared     int
+	}{
+		{"one section", "bind :50000-50002; balance source; " + checked, 3},
+		{"one section with a table", "bind :50000; " + sticky + checked, 1},
+		{"two sections with one table", sticky + checked + data + "stick on src table ftp; " + checked, 1},
+		{"two sections with a hash", "balance source; " + checked + data + "balance source; " + checked, 1},
+		{"a check port for each server", "balance source; " + checked + data + "balance source; server a 10.0.0.1 check port 21; server b 10.0.0.2 check port 22", 1},
+		{"no common choice", "bind :50000; " + checked, 0},
+		{"two tables", sticky + checked + data + sticky + checked, 0},
+		{"only one hash", checked + data + "balance source; " + checked, 0},
+		{"other machines", "balance source; " + checked + data + "balance source; server c 10.0.0.3 check port 21", 0},
+		{"checked at their own ports", "bind :50000; balance source; server a 10.0.0.1 check", 0},
+		{"one port of the servers", "bind :2121; balance source; server a 10.0.0.1:21 check", 0},
+		{"checked by an agent", "bind :50000; balance source; server a 10.0.0.1 check port 9200", 0},
+	} {
+		out, _, _ := translated(t, parseSource(t, "haproxy.cfg", strings.ReplaceAll("defaults; mode tcp; listen ftp; bind :21; "+c.text, "; ", "\n")+"\n"))
+		if got := strings.Count(out, "\nblacklist 0\n"); got != c.spared {
+			t.Errorf("%s: got %d services without a blacklist, want %d:\n%s", c.name, got, c.spared, out)
+		}
 	}
 }

@@ -264,6 +264,9 @@ func (h *haproxy) httpCheck(c *check, from *statement, rules []*statement) {
 			if !expected.add(rule, method) {
 				h.notes.add(danger, rule.at, rule.subject(3), lostCheck)
 			}
+		case "disable-on-404":
+			h.notes.add(danger, rule.at, rule.subject(2), "no check drains a server: 404 fails the check unless it is expected, "+
+				"and then the server's known clients move too; drain it with `penctl server NAME state drain`")
 		case "connect", "comment", "send-state":
 		default:
 			h.notes.add(danger, rule.at, rule.subject(2), lostCheck)

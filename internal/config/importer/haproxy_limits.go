@@ -18,7 +18,8 @@ func (h *haproxy) splitLimits() {
 			continue
 		}
 		if s := p.set["cookie"]; s != nil && p.http() {
-			h.notes.add(danger, s.at, "cookie", "several services have these servers, and a `cookie` is valid in one: give the servers one service, and the others `route * SERVICE`")
+			h.notes.add(danger, s.at, "cookie", "several services have these servers, and a `cookie` is valid in one: give the servers one service; "+
+				"replace a copy that restricts a path, and its route, by `path PATH client_acl LIST` there, and give other listeners `route * SERVICE`")
 		}
 		for _, at := range p.limited {
 			h.notes.add(missing, at, "maxconn of servers", "several services have this server, and each counts its `max` separately, so the server may get more: divide the limit among them")
