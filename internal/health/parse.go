@@ -20,7 +20,7 @@ type Kind struct {
 
 // kinds are all of them, the general ones first.
 var kinds = []Kind{
-	{"tcp", "", plain(tcp{})},
+	{"tcp", "[SEND EXPECT]", parseTCP},
 	{"tls", "", plain(tlsHandshake{})},
 	{"http", "[METHOD] PATH [STATUS...] [body TEXT]", parseHTTP(false)},
 	{"https", "[METHOD] PATH [STATUS...] [body TEXT]", parseHTTP(true)},
@@ -139,6 +139,32 @@ func parseStatus(word string) (statusRange, error) {
 		return statusRange{}, fmt.Errorf("%q is neither a status from 200 to 599, nor a range like 200-299, nor `body TEXT`", word)
 	}
 	return statusRange{from, to}, nil
+}
+
+// nothingToSend stands for an empty text, which no word can be.
+const nothingToSend = `""`
+
+func parseTCP(args []string) (*Check, error) {
+	switch len(args) {
+	case 0:
+		return &Check{talk: tcp{}}, nil
+	case 1:
+		return nil, fmt.Errorf("expected the text to send, or %s for none, and the text that the reply must contain", nothingToSend)
+	}
+	if args[1] == nothingToSend {
+		return nil, errors.New("EXPECT is empty")
+	}
+	var d dialogue
+	var err error
+	if args[0] != nothingToSend {
+		if d.send, err = Unescape(args[0]); err != nil {
+			return nil, err
+		}
+	}
+	if d.expect, err = text("EXPECT", args[1]); err != nil {
+		return nil, err
+	}
+	return &Check{talk: d}, noMore(args[2:])
 }
 
 func parseUDP(args []string) (*Check, error) {

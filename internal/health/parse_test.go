@@ -7,7 +7,7 @@ import (
 
 func TestParse(t *testing.T) {
 	for _, text := range []string{
-		"tcp", "tls", "http /", "http GET /health 200", "http HEAD /", `https POST /x 200-299 404 body all\x20is\x20well`, "udp a b", `udp \x00\r\n\t\\ b`,
+		"tcp", `tcp PING\r\n +PONG`, `tcp "" SSH-`, "tls", "http /", "http GET /health 200", "http HEAD /", `https POST /x 200-299 404 body all\x20is\x20well`, "udp a b", `udp \x00\r\n\t\\ b`,
 		"smtp", "mysql", "postgres", "postgres primary", "redis", "dns shop.example", "dns shop.example.", "ldap", "exec /usr/local/bin/look", "none",
 	} {
 		c, err := ParseText(text)
@@ -18,7 +18,10 @@ func TestParse(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                               "a check is one of tcp, tls, http",
 		"htttp /":                        `"htttp" is not a known check; checks: tcp, tls, http`,
-		"tcp 80":                         `tcp: unexpected argument "80" (tcp)`,
+		"tcp 80":                         `tcp: expected the text to send, or "" for none, and the text that the reply must contain (tcp [SEND EXPECT])`,
+		"tcp a b c":                      `unexpected argument "c"`,
+		`tcp a ""`:                       "EXPECT is empty",
+		`tcp \q b`:                       "after a backslash",
 		"http":                           "http: the path of the request is missing (http [METHOD] PATH [STATUS...] [body TEXT])",
 		"http GET":                       "the path of the request is missing",
 		"http health":                    `path "health" does not begin with /`,
@@ -51,7 +54,7 @@ func TestParse(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	for _, text := range []string{`http GET / 200-299 404 body a\x20b`, `udp \x00 \\`, "dns a.", "postgres primary", "exec /a", "http / body"} {
+	for _, text := range []string{`http GET / 200-299 404 body a\x20b`, `udp \x00 \\`, `tcp "" \x00`, "dns a.", "postgres primary", "exec /a", "http / body"} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

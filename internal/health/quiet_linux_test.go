@@ -72,6 +72,8 @@ var suite = []struct {
 	{"Redis", startRedis, []row{
 		{check: "redis", login: Login{Password: secret}},
 		{check: "redis primary", login: account},
+		{check: `tcp AUTH\x20"s3\x20cret'é"\r\nPING\r\n +PONG`},
+		{check: `tcp PING\r\nQUIT\r\n +PONG`, want: `the answer "-NOAUTH`, noisy: true},
 		{check: "redis", at: "replica", login: Login{Password: secret}},
 		{check: "redis primary", at: "replica", login: Login{Password: secret}, want: "a replica, not the primary"},
 		{check: "redis", at: "stale", login: Login{Password: secret}, want: `Redis says "MASTERDOWN`, noisy: true},
@@ -87,7 +89,7 @@ var suite = []struct {
 		{check: "https / body shop.test", at: "tls", name: "shop.test."},
 		{check: "tls", at: "tls", want: "unrecognized name", noisy: true},
 	}},
-	{"Exim", startExim, []row{{check: "smtp"}}},
+	{"Exim", startExim, []row{{check: "smtp"}, {check: `tcp "" 220\x20`, noisy: true}}},
 	{"slapd", startSlapd, []row{{check: "ldap"}, {check: "tls", at: "tls"}}},
 	{"dnsmasq", startDnsmasq, []row{{check: "dns shop.test"}, {check: "dns shop.test", at: "udp"}}},
 }
