@@ -120,7 +120,7 @@ func tlsHint(err error, sent []byte) (hint string) {
 }
 
 // silentClientHint is the hint for a client that sends nothing while routing waits for a name.
-const silentClientHint = "they wait for the server to speak first, as with SMTP or MySQL; route is for TLS and HTTP"
+const silentClientHint = "they wait for the server to speak first, as with SMTP or MySQL; `route @nontls SERVICE` takes such clients"
 
 // proxyHeaderHint returns the hint for a proxy_in peer that sent no PROXY header.
 func proxyHeaderHint(err error) (hint string) {

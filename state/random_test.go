@@ -81,8 +81,11 @@ var anyOp = rapid.OneOf(
 		return AppendNamedACL{anyListName.Draw(t, "list"), ACLEntry{Permit: rapid.Bool().Draw(t, "permit"), Addr: anyAddr.Draw(t, "addr"), Mask: anyMask.Draw(t, "mask")}}
 	}),
 	op(func(t *rapid.T) SetRoute {
-		patterns := rapid.SampledFrom([]string{"a.test", "A.test.", "*.test/api", "*", "*=/a/", "*/a*.b", "*a*/b", "a..test"})
-		return SetRoute{Pattern: patterns.Draw(t, "pattern"), To: rapid.SampledFrom([]string{"", "web", "mail", "no name"}).Draw(t, "to"), Strip: rapid.Bool().Draw(t, "strip")}
+		patterns := rapid.SampledFrom([]string{"a.test", "A.test.", "*.test/api", "*", "*=/a/", "*/a*.b", "*a*/b", "a..test", NonTLS})
+		return SetRoute{
+			Pattern: patterns.Draw(t, "pattern"), To: rapid.SampledFrom([]string{"", "web", "mail", "no name"}).Draw(t, "to"), Strip: rapid.Bool().Draw(t, "strip"),
+			Prefix: rapid.SampledFrom([]string{"", "", "/a", "/a/"}).Draw(t, "prefix"), NoCase: rapid.Bool().Draw(t, "nocase"),
+		}
 	}),
 	op(func(t *rapid.T) SetHeader {
 		return SetHeader{Rule: HeaderRule{

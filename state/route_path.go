@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 type Path struct {
 	Kind           PathKind
 	Prefix, Suffix string // before and after the wildcard; without one, Prefix is the whole path
+	NoCase         bool   // ASCII letters match in either case
 }
 
 // PathKind says how a Path is compared.
@@ -30,7 +32,7 @@ func ParsePath(text string) Path {
 	}
 	prefix, suffix, wild := strings.Cut(text, "*")
 	if wild && text != "/*" {
-		return Path{PathWildcard, prefix, suffix}
+		return Path{Kind: PathWildcard, Prefix: prefix, Suffix: suffix}
 	}
 	return Path{Prefix: strings.TrimSuffix(prefix, "/")}
 }
@@ -50,24 +52,35 @@ func (p Path) String() string {
 func (p Path) Matches(path []byte) bool {
 	n := len(p.Prefix)
 	if p.Kind == PathExact {
-		return string(path) == p.Prefix
+		return len(path) == n && p.equal(path, p.Prefix)
 	}
-	if len(path) < n+len(p.Suffix) || string(path[:n]) != p.Prefix {
+	if len(path) < n+len(p.Suffix) || !p.equal(path[:n], p.Prefix) {
 		return false
 	}
 	if p.Kind == PathWildcard {
-		return string(path[len(path)-len(p.Suffix):]) == p.Suffix
+		return p.equal(path[len(path)-len(p.Suffix):], p.Suffix)
 	}
 	return n == 0 || len(path) == n || path[n] == '/'
 }
 
+// equal compares as many bytes as text has. Since that is ASCII, no other letter can pass for one of it.
+func (p Path) equal(part []byte, text string) bool {
+	return string(part) == text || p.NoCase && bytes.EqualFold(part, []byte(text))
+}
+
 // Compare is negative if p takes a request that both match: an exact path does, then the longer
-// prefix, then the longer suffix, then whole segments.
+// prefix, then the longer suffix, then whole segments, then a path without NoCase.
 func (p Path) Compare(q Path) int {
-	if p.Kind == PathExact || q.Kind == PathExact {
-		return cmp.Compare(q.Kind, p.Kind)
+	byCase := 0
+	if p.NoCase && !q.NoCase {
+		byCase = 1
+	} else if q.NoCase && !p.NoCase {
+		byCase = -1
 	}
-	return cmp.Or(len(q.Prefix)-len(p.Prefix), len(q.Suffix)-len(p.Suffix), cmp.Compare(p.Kind, q.Kind))
+	if p.Kind == PathExact || q.Kind == PathExact {
+		return cmp.Or(cmp.Compare(q.Kind, p.Kind), byCase)
+	}
+	return cmp.Or(len(q.Prefix)-len(p.Prefix), len(q.Suffix)-len(p.Suffix), cmp.Compare(p.Kind, q.Kind), byCase)
 }
 
 // Stripped returns what a route with Strip removes: the whole segments of the prefix. Removing part
@@ -77,6 +90,14 @@ func (p Path) Stripped() string {
 		return p.Prefix[:strings.LastIndexByte(p.Prefix, '/')]
 	}
 	return strings.TrimSuffix(p.Prefix, "/")
+}
+
+// ParsePrefix returns the canonical form of a Route's Prefix, which has no final slash.
+func ParsePrefix(text string) (string, error) {
+	if !strings.HasPrefix(text, "/") || strings.Contains(text, "*") {
+		return "", errors.New("a prefix begins with a slash, and has no *")
+	}
+	return strings.TrimSuffix(text, "/"), checkPatternPath(text)
 }
 
 func checkPatternPath(text string) error {

@@ -63,14 +63,10 @@ func (c *checks) worstSkip(s *state.Service, ours []parsedRoute, to *state.Servi
 // skips reports whether r, a route of from, takes requests for which its target has the route other. It
 // returns their pattern. Requests that from names by a route of their own go where they are meant to.
 func (r *parsedRoute) skips(other *parsedRoute, from, to *state.Service) (pattern string, _ bool) {
-	stripped := ""
-	if r.Strip {
-		stripped = r.path.Stripped()
-	}
-	name, theirs := other.name, other.path
-	theirs.Prefix = stripped + theirs.Prefix // as a client of from asks for it
+	name := other.name
+	theirs, reaches := r.asSent(other.path)
 	switch {
-	case other.To == to.Name && !other.Strip:
+	case !reaches, other.To == to.Name && !other.Strip:
 		return "", false
 	case state.NameMatches(other.name, r.name):
 		name = r.name
@@ -90,7 +86,9 @@ func (r *parsedRoute) skips(other *parsedRoute, from, to *state.Service) (patter
 		path.Prefix = r.path.Prefix + "/"
 	}
 	pattern = name + path.String()
-	path.Prefix = strings.TrimPrefix(path.Prefix, stripped)
+	if r.Strip {
+		path.Prefix = r.Prefix + strings.TrimPrefix(path.Prefix, r.path.Stripped())
+	}
 	inTarget := name + path.String()
 	decided := from.Routes[pattern].To != "" && pattern != "*" ||
 		name != r.name && from.Routes[name].To != "" ||

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"pen/proxy/internal/pathmatch"
 	"pen/state"
 )
 
@@ -20,6 +21,7 @@ type Table struct {
 	exact        map[string]paths
 	wildcard     map[string]paths // by what follows the *: ".example.com", or nothing
 	partial      []paths          // see state.IsPartialName; in order of precedence
+	nonTLS       string
 	hasPaths     bool
 	hasWildNames bool // other than "*"
 }
@@ -36,7 +38,13 @@ type pathRoute struct {
 // Match is where a request goes. The zero value means that no route matches.
 type Match struct {
 	Service string
-	Strip   int // bytes to remove from the beginning of the path
+	Rewrite
+}
+
+// Rewrite is what a route does to a path. The zero value leaves it as it is.
+type Rewrite struct {
+	Strip  int    // bytes to remove from its beginning
+	Prefix string // what takes their place
 }
 
 // String describes the match for the log.
@@ -44,7 +52,7 @@ func (m Match) String() string {
 	switch {
 	case m.Service == "":
 		return "no route"
-	case m.Strip > 0:
+	case m.Rewrite != Rewrite{}:
 		return "service " + m.Service + " with strip"
 	}
 	return "service " + m.Service
@@ -55,10 +63,14 @@ func New(routes state.Routes) *Table {
 	t := &Table{exact: map[string]paths{}, wildcard: map[string]paths{}}
 	partial := map[string]paths{}
 	for pattern, to := range routes {
-		name, path := state.SplitPattern(pattern)
-		t.hasPaths = t.hasPaths || path != ""
+		if pattern == state.NonTLS {
+			t.nonTLS = to.To
+			continue
+		}
+		name, path := to.Split(pattern)
+		t.hasPaths = t.hasPaths || name != pattern
 		t.hasWildNames = t.hasWildNames || name != "*" && strings.Contains(name, "*")
-		r := pathRoute{state.ParsePath(path), Match{Service: to.To}, name}
+		r := pathRoute{path, Match{Service: to.To}, name}
 		names := t.exact
 		if state.IsPartialName(name) {
 			names = partial
@@ -66,18 +78,23 @@ func New(routes state.Routes) *Table {
 			name, names = rest, t.wildcard
 		}
 		if to.Strip {
-			r.Strip = len(r.Stripped())
+			r.Rewrite = Rewrite{len(r.Stripped()), to.Prefix}
 		}
 		names[name] = append(names[name], r)
 	}
 	for _, names := range []map[string]paths{t.exact, t.wildcard, partial} {
 		for _, all := range names {
-			slices.SortFunc(all, func(a, b pathRoute) int { return a.Compare(b.Path) })
+			slices.SortFunc(all, func(a, b pathRoute) int {
+				return cmp.Or(a.Compare(b.Path), cmp.Compare(a.Path.String(), b.Path.String())) // two with nocase can tie
+			})
 		}
 	}
 	t.partial = slices.SortedFunc(maps.Values(partial), func(a, b paths) int { return state.CompareNames(a[0].name, b[0].name) })
 	return t
 }
+
+// NonTLS returns the service for clients that do not begin with TLS; empty: there is no such route.
+func (t *Table) NonTLS() string { return t.nonTLS }
 
 // Find returns the match for a host name and a path without its query.
 // For the order of names see state.CompareNames, and for the paths of each state.Path.Compare.
@@ -94,6 +111,12 @@ func (t *Table) Find(host, urlPath []byte) (Match, error) {
 	}
 	if (t.hasWildNames || len(t.exact) > 0) && bytes.IndexByte(host, ',') >= 0 {
 		return m, errNameList
+	}
+	if m.Prefix != "" {
+		// Above a stripped prefix the server has nothing, but above a new one it has its other paths.
+		if rest := pathmatch.Read(urlPath[m.Strip:]); rest.Climbs() {
+			return m, errDots
+		}
 	}
 	if !t.hasPaths || hasOneReading(urlPath) {
 		return m, nil
@@ -119,6 +142,7 @@ func (t *Table) Find(host, urlPath []byte) (Match, error) {
 
 var (
 	errClimbs   = errors.New("it climbs out of the stripped prefix")
+	errDots     = errors.New("a server may read a segment of the path as .., and so leave the prefix that the route adds")
 	errNameList = errors.New("the host name contains a comma, so a server may read it as a list")
 	errLongName = fmt.Errorf("the host name has more than %d characters", state.MaxHostName)
 )

@@ -81,14 +81,17 @@ func TestExactPathsAndWildcards(t *testing.T) {
 		routes[pattern] = state.Route{To: pattern, Strip: true}
 	}
 	table := New(routes)
-	for url, want := range map[string]Match{
+	for url, want := range map[string]struct {
+		service string
+		strip   int
+	}{
 		"": {"*", 0}, "/": {"*=/", 0}, "/api": {"*=/api", 4}, "/api/": {"*/api", 4}, "/apiary/x": {"*/api*", 0}, "/api../x": {"*/api*", 0},
 		"/api/a/b.php": {"*/api/*.php", 4}, "/api.php": {"*/api*", 0}, "/a/.php": {"*/*.php", 0}, "/a.inc.php": {"*/*.inc.php", 0},
 		"/a.php/b": {"*", 0}, "/dir": {"*", 0}, "/dir/": {"*/dir/*", 4}, "/aba": {"*", 0}, "/abba": {"*/ab*ba", 0},
 		"/up": {"*", 0}, "/up/": {"*=/up/", 3}, "a.test/api": {"a.test", 0}, "/a%20b.php": {"*/*.php", 0},
 	} {
 		host, path := state.SplitPattern(url)
-		if got, ambiguous := table.Find([]byte(host), []byte(path)); got != want || ambiguous != nil {
+		if got, ambiguous := table.Find([]byte(host), []byte(path)); got != (Match{want.service, Rewrite{Strip: want.strip}}) || ambiguous != nil {
 			t.Errorf("%s takes %v, ambiguous %v; want %v", url, got, ambiguous, want)
 		}
 	}
