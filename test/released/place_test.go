@@ -103,7 +103,7 @@ func prepare(s *side) {
 	_, key, _ := s.run("pen", "--genkey")
 	for name, text := range map[string]string{
 		"cert.pem": certificate(s.t), "empty": "", "authorities/ca.pem": certificate(s.t), "names/localhost.crt": certificate(s.t),
-		"names/localhost.key": certificate(s.t), "cluster.key": key, "notify": "#!/bin/sh\n", "password": "secret\n",
+		"names/localhost.key": certificate(s.t), "cluster.key": key, "notify": "#!/bin/sh\n", "password": "secret\n", "users": users,
 		"tsig": "hmac-sha256:pen:c2VjcmV0\n", "eab": "id c2VjcmV0\n", "revoked.pem": rig.RevocationList(s.t, certificate(s.t)),
 		"tokens":    "monitor read 0123456789abcdef0123456789abcdef\n",
 		"countries": string(rig.Countries(time.Now(), map[netip.Prefix]string{netip.MustParsePrefix("127.0.0.0/8"): "SE"})),
@@ -113,7 +113,7 @@ func prepare(s *side) {
 		}
 		rig.WriteFile(s.t, s.dir, name, text)
 	}
-	for name, mode := range map[string]os.FileMode{"notify": 0o755, "cluster.key": 0o600, "tokens": 0o600, "password": 0o600, "tsig": 0o600, "eab": 0o600} {
+	for name, mode := range map[string]os.FileMode{"notify": 0o755, "cluster.key": 0o600, "tokens": 0o600, "password": 0o600, "tsig": 0o600, "eab": 0o600, "users": 0o600} {
 		if err := os.Chmod(filepath.Join(s.dir, name), mode); err != nil {
 			s.t.Fatal(err)
 		}

@@ -74,12 +74,19 @@ func (p *place) storeRevisions(n *lab.Node, level int) {
 		services = withDNSChallenge + services + withRevocations
 		p.writeLevel7Files(n.Dir)
 	}
+	if level > 7 {
+		services += withPasswords
+		rig.WriteFile(p.t, n.Dir, "users", users)
+	}
 	p.reloadWith(services, true)
 	rig.WriteFile(p.t, n.Dir, "site.pem", certificate(p.t))
 	rig.WriteFile(p.t, n.Dir, "sorry.html", "sorry\n")
 	p.ask(n, "apply", "site.conf")
 	p.ask(n, "replace", "sorry.html=site.conf")
 	p.ask(n, "rollback")
+	if level > 7 {
+		p.storeRenewal(n)
+	}
 	if len(p.Nodes) > 1 {
 		p.addClusterKey()
 	}
