@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -37,6 +38,8 @@ func (r *request) rewording(ctx context.Context, columns int) func(reply string)
 	switch word := command([]string{line}); {
 	case slices.Contains([]string{"apply", "diff", "edit", "reload", "replace", "revert", "rollback"}, word):
 		return config.RespellChanges
+	case strings.HasPrefix(line, "cluster backup "), strings.HasPrefix(line, "cluster restore "):
+		return readableBackupReply
 	case word == "status": // it is sent all the same, since it also writes the file of web_stats
 		return func(reply string) string { return r.readableStatus(ctx, reply, columns) }
 	case word == "servers", word == "server", word == "machine":
@@ -50,6 +53,14 @@ func (r *request) rewording(ctx context.Context, columns int) func(reply string)
 		}
 	}
 	return nil
+}
+
+var restoredWhat = regexp.MustCompile(`^restored what (.+?) was after (\d+ changes)`)
+
+// readableBackupReply rewords how the replies to backup and restore name a backup's origin.
+func readableBackupReply(reply string) string {
+	reply = restoredWhat.ReplaceAllString(reply, "restored the backup of $1 ($2)")
+	return strings.Replace(reply, "a node that stood alone", "a standalone node", 1)
 }
 
 // readableStatus returns a page of top in place of the HTML, unless pen is too old for that.

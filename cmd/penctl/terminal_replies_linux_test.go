@@ -36,8 +36,11 @@ func TestOnlyATerminalGetsRewordedReplies(t *testing.T) {
 		"facts": `{"node":"pen2","figures_of":"pen1","services":[{"name":"default","servers":[{"number":0,"text":"up","check":"none","connections":7},
 {"number":1,"condition":{"state":"failed"},"text":"failed 3 s ago: ` + strings.Repeat("a long reason, ", 6) + `and its end"}]}]}`,
 	}
+	answers["cluster restore b"] = "restored what a node that stood alone was after 42 changes, 2027-01-02 10:00:00: 1 settings changed\n"
 	at := answerer(t, answers)
 	for command, want := range map[string]string{
+		"cluster restore b": `^restored the backup of a standalone node \(42 changes\), 2027`,
+
 		"help":         `^Look +status `,
 		"status":       `(?s)up \(no check\) +7 .*\n    failed 3 s ago: .*\n      .*and its end\n`,
 		"doctr":        `^error: unknown command "doctr", did you mean "doctor"`,
