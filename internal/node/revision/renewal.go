@@ -27,7 +27,7 @@ func (d *Draft) warnOfMovedCopies() {
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.source.supplied)) {
 		local := d.source.supplied[name]
-		if now, _ := contents(d.current, name); len(local) == 0 || bytes.Equal(local, now) {
+		if now, _ := contents(d.current, name); len(local) == 0 || bytes.Equal(local, now) || d.isOutdated(name) {
 			continue
 		}
 		if other := renewedAs[digest(local)]; other != "" && !isOnlyKey(local) && !proxy.HasCRLs(local) {

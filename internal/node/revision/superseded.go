@@ -13,7 +13,7 @@ import (
 )
 
 // An unchanged local file never undoes a replace, whatever kind of file it is. Files.Superseded has the
-// versions that an apply must not bring back.
+// versions that an apply recognizes, beginning with the one that was last applied.
 
 // noFile is the superseded version of a file that an amendment has added.
 const noFile = 0
@@ -105,6 +105,8 @@ func (k *Keeper) keepReplaced(v *state.View, d *Draft) error {
 		case from == nil:
 			return fmt.Errorf("%s is older than what penctl replace had installed, and no revision has that any more: nothing was changed; "+
 				"update your copy, or add an empty line to use it anyway", name)
+		case isEditable(from, name):
+			d.chooseEditable(from, name)
 		default:
 			if err := checkKeptUsers(name, local, from); err != nil {
 				return err

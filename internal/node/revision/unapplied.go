@@ -30,21 +30,29 @@ func (k *Keeper) Unapplied(v *state.View, dir string) (paths []string) {
 		}
 	}
 	for _, name := range Names(files) {
-		path := name
-		if !filepath.IsAbs(name) {
-			path = filepath.Join(dir, name)
-		}
-		info, err := os.Stat(path)
-		if err != nil || !info.Mode().IsRegular() || info.Size() > config.MaxRevisionBytes || !info.ModTime().After(applied.Time()) {
-			continue
-		}
-		stored, isText := files.Texts[name]
-		if !isText {
-			stored = files.Data[name]
-		}
-		if now, err := os.ReadFile(path); err == nil && !bytes.Equal(now, stored) {
+		path := localPath(dir, name)
+		stored, _ := contents(files, name)
+		if now, ok := readLocal(path, applied); ok && !bytes.Equal(now, stored) {
 			paths = append(paths, path)
 		}
 	}
 	return paths
+}
+
+// localPath returns where this machine has a file of a revision whose main text is in dir.
+func localPath(dir, name string) string {
+	if filepath.IsAbs(name) {
+		return name
+	}
+	return filepath.Join(dir, name)
+}
+
+// readLocal returns a file that could be part of a revision, if it was changed after that time.
+func readLocal(path string, after state.Time) ([]byte, bool) {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Size() > config.MaxRevisionBytes || !info.ModTime().After(after.Time()) {
+		return nil, false
+	}
+	b, err := os.ReadFile(path)
+	return b, err == nil
 }

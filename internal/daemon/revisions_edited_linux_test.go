@@ -1,0 +1,102 @@
+package daemon
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"pen/test/rig"
+)
+
+// withThreeVersions applies version 0 of a file with these lines, and replaces it with 1 and then 2.
+func withThreeVersions(t *testing.T, name, lines string, version func(*world, int) string, f func(w *world, versions []string)) {
+	inWorld(t, single, false, func(w *world) {
+		w.changeOver()
+		versions := []string{version(w, 0), version(w, 1), version(w, 2)}
+		w.put(name, versions[0])
+		w.revises("apply -", w.site(baseSite, lines), "revision 1\n")
+		for _, next := range versions[1:] {
+			w.revises("replace -", oneFile(0, name, next), "~ "+name+"\n")
+		}
+		f(w, versions)
+	})
+}
+
+func (w *world) wantNotIn(reply, unwanted string) {
+	w.t.Helper()
+	if strings.Contains(reply, unwanted) {
+		w.t.Errorf("got %q, want no %q", reply, unwanted)
+	}
+}
+
+func oneOf(texts ...string) func(*world, int) string {
+	return func(_ *world, n int) string { return texts[n] }
+}
+
+func newCA(w *world, _ int) string { return rig.NewAuthority(w.t, "a").PEM() }
+
+func TestAnEditTakesEffectEvenIfItRestoresAnOlderVersion(t *testing.T) {
+	for _, c := range []struct {
+		name, lines string
+		version     func(*world, int) string
+	}{
+		{"f", "include f", oneOf("timeout 1\n", "timeout 2\n", "timeout 3\n")},
+		{"f", "http / error_page 503 f", oneOf("a", "b", "c")},
+		{"f", "ssl_certificate a.pem / ssl_ca_file f", newCA},
+		{"cas/f", "ssl_certificate a.pem / ssl_ca_path cas", newCA},
+		{"f", "ssl_servers verify / ssl_servers_ca_file f", newCA},
+	} {
+		withThreeVersions(t, c.name, c.lines, c.version, func(w *world, versions []string) {
+			unused := []string{"no difference", "warning: " + c.name + " has been replaced", "penctl replace " + c.name + "=FILE"}
+			w.revises("apply -", w.site(baseSite, c.lines), unused...)
+			w.revises("diff", noUpload, unused...)
+			w.remove(c.name)
+			w.revises("diff", noUpload, unused...)
+			w.put(c.name, versions[2])
+			w.wantNotIn(w.onSocket("diff", noUpload), "warning")
+
+			w.put(c.name, versions[1])
+			reply := w.onSocket("apply -", w.site(baseSite, c.lines))
+			w.wantIn(c.lines, reply, "~ "+c.name+"\n", "warning: "+c.name+" goes back to an older version")
+			w.wantNotIn(reply, "outdated copy")
+			w.wantNotIn(w.onSocket("diff", noUpload), "warning")
+		})
+	}
+}
+
+func TestTheFirstVersionIsAnEditOnceAnotherHasBeenApplied(t *testing.T) {
+	for _, between := range []string{"include f", "tracking 6"} { // the second takes the file out of the revision
+		withThreeVersions(t, "f", "include f", oneOf("timeout 1\n", "timeout 2\n", "timeout 3\n"), func(w *world, versions []string) {
+			w.put("f", versions[2])
+			w.revises("apply -", w.site(baseSite, "include f / tracking 5"), "revision 4\n")
+			w.put("f", versions[0])
+			w.wantNotIn(w.onSocket("diff", noUpload), "warning")
+			w.put("f", versions[2])
+			w.revises("apply -", w.site(baseSite, between), "revision 5\n")
+			w.put("f", versions[0])
+			w.revises("apply -", w.site(baseSite, "include f"), "+ timeout 1\n", "warning: f goes back to an older version")
+		})
+	}
+}
+
+func TestNoOlderVersionOfARenewedFileReturns(t *testing.T) {
+	var pair keyPair
+	onlyCertificate := func(w *world, n int) string {
+		if n == 0 {
+			pair = newKeyPair(w.t, time.Hour, "a.test")
+			w.put("k", pair.key)
+		}
+		return pair.cert + strings.Repeat("\n", n)
+	}
+	for lines, version := range map[string]func(*world, int) string{
+		"health redis / health_password_file f":         oneOf("a", "b", "c"),
+		"ssl_certificate f / ssl_key k":                 onlyCertificate,
+		"ssl_certificate f / ssl_key k / ssl_ca_file f": onlyCertificate,
+	} {
+		withThreeVersions(t, "f", lines, version, func(w *world, versions []string) {
+			w.put("f", versions[1])
+			w.revises("apply -", w.site(baseSite, lines), "no difference", "hint: f has been renewed")
+			w.wantNotIn(w.onSocket("diff", noUpload), "warning")
+		})
+	}
+}

@@ -1,0 +1,72 @@
+package revision
+
+import (
+	"bytes"
+	"maps"
+	"path"
+	"slices"
+
+	"pen/internal/base/notice"
+	"pen/internal/config"
+	"pen/proxy"
+	"pen/state"
+)
+
+// Operators edit texts, pages and CA files, and an edit may restore an older version. So only the copy
+// that was last applied counts as unchanged. Other files are renewed, and no older version returns.
+
+// isEditable reports whether a file of f is a text, a page or a CA file.
+func isEditable(f *state.Files, name string) bool {
+	if _, isText := f.Texts[name]; isText || slices.Contains(f.Pages, state.StoredPrefix+name) {
+		return true
+	}
+	if hasKey(f.Data[name]) || proxy.HasCRLs(f.Data[name]) {
+		return false
+	}
+	statements, _ := Statements(f) // it was valid when it was made
+	isReadBy := func(keywords ...string) bool {
+		return slices.ContainsFunc(statements, func(s config.Statement) bool {
+			return slices.Contains(keywords, s.Keyword.Name) && slices.ContainsFunc(s.Args, func(arg config.Value) bool {
+				return dataName(arg.Text) == name || dataName(arg.Text) == path.Dir(name)
+			})
+		})
+	}
+	return isReadBy("ssl_ca_file", "ssl_ca_path", "ssl_servers_ca_file", "acme_ca_file") && !isReadBy("ssl_certificate", "ssl_sni_path")
+}
+
+// chooseEditable decides about a superseded copy of an editable file, whose latest version from has.
+func (d *Draft) chooseEditable(from *state.Files, name string) {
+	if digest(d.source.supplied[name]) != from.Superseded[name][0] {
+		d.tell(notice.KindWarning, "%s goes back to an older version: it differs from the copy that was last applied, so it counts as an edit", name)
+		return
+	}
+	d.keep(from, name)
+	d.Notices = append(d.Notices, unusedCopy(name))
+}
+
+func unusedCopy(name string) notice.Notice {
+	return notice.Notice{Kind: notice.KindWarning, Text: name + " has been replaced in the cluster, so the copy that was last applied is not used: " +
+		"to install your copy, run penctl replace " + name + "=FILE"}
+}
+
+// UnusedCopies returns a warning for each editable file that has been replaced since it was last applied.
+// It leaves out those whose current version this machine has, if the main text is in dir.
+func (k *Keeper) UnusedCopies(v *state.View, dir string) (warnings []notice.Notice) {
+	files := k.WithFiles(v).Files()
+	if files == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(files.Superseded)) {
+		stored, inUse := contents(files, name)
+		if !inUse || !isEditable(files, name) {
+			continue
+		}
+		if applied := files.Superseded[name][0]; applied == noFile || applied == digest(stored) {
+			continue
+		}
+		if local, ok := readLocal(localPath(dir, name), 0); !ok || !bytes.Equal(local, stored) {
+			warnings = append(warnings, unusedCopy(name))
+		}
+	}
+	return warnings
+}
