@@ -16,6 +16,8 @@ func TestAChangeNamesTheUsersThatItAddsAndRemoves(t *testing.T) {
 		{bob, ann + bob + eve, "[hint: users gains these users: ann and eve]"},
 		{ann + bob, bob, "[hint: users loses these users: ann]"},
 		{ann + bob, "", "[warning: users admits nobody any more, and loses these users: ann and bob]"},
+		{ann + bob, strings.Replace(ann, "$a$", "$x$", 1) + bob, "[hint: users gives these users another password: ann]"},
+		{ann + bob, bob + ann, "[]"},
 		{ann, "damaged", "[]"},
 		{"a page", "another page", "[]"},
 	} {
