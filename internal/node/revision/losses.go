@@ -18,6 +18,7 @@ import (
 // and auth lines. The views must have their files. Certificates that are not stored are read from this
 // machine.
 func Losses(before, after *state.View) (warnings []string) {
+	wasRelayed, isRelayed := reachedWithoutHTTP(before), reachedWithoutHTTP(after)
 	for _, old := range before.Services {
 		now := after.Service(old.Name)
 		if now == nil || after.IsUnusedDefault(now) && (old.Listen.Text != "" || old.HasServers()) {
@@ -39,9 +40,28 @@ func Losses(before, after *state.View) (warnings []string) {
 		if old.TLS != now.TLS || old.Files != now.Files {
 			warnings = slices.Concat(warnings, lostCertificates(old, now, after), lostRevocations(old, now))
 		}
+		if wasRelayed[old.Name] && !isRelayed[now.Name] && old.HasServers() && len(now.Restrictions) > 0 {
+			warnings = append(warnings, fmt.Sprintf("path and auth do not reach the connections that service %s has from before http: "+
+				"penctl service %[1]s connections lists them, and can close them", now.Name))
+		}
 		warnings = append(warnings, lostRestrictions(old, now)...)
 	}
 	return warnings
+}
+
+// reachedWithoutHTTP returns the services that get clients from a listener without `http`, be it their
+// own or one that routes to them.
+func reachedWithoutHTTP(v *state.View) map[string]bool {
+	reached := map[string]bool{}
+	for _, s := range v.Services {
+		if s.Listen.Text != "" && !s.HTTP.Heads {
+			reached[s.Name] = true
+			for _, r := range s.Routes {
+				reached[r.To] = true
+			}
+		}
+	}
+	return reached
 }
 
 func shareAServer(a, b *state.Service) bool {
@@ -60,10 +80,6 @@ func lostRestrictions(old, now *state.Service) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("service %s now reads its users from %s on each node, where penctl replace does not reach them; "+
 				"the revision's file was %s", now.Name, next.Value, r.Value))
 		}
-	}
-	if !old.HTTP.Heads && old.HasServers() && len(now.Restrictions) > 0 {
-		warnings = append(warnings, fmt.Sprintf("path and auth do not reach the connections that service %s has from before http: "+
-			"penctl service %[1]s connections lists them, and can close them", now.Name))
 	}
 	if len(lost) > 0 {
 		warnings = append(warnings, fmt.Sprintf("the change removes %s from service %s", textfmt.And(lost), now.Name))

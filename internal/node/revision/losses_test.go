@@ -16,7 +16,7 @@ func TestAChangeWarnsOfTheProtectionThatItMisses(t *testing.T) {
 	}
 	view := func(name string, http bool, all state.Restrictions) *state.View {
 		s := &state.Service{Name: name, Servers: []state.Server{server}, Restrictions: all}
-		s.HTTP.Heads = http
+		s.Listen.Text, s.HTTP.Heads = "80", http
 		return &state.View{Services: []*state.Service{s}}
 	}
 	for want, change := range map[string][2]*state.View{
@@ -26,6 +26,31 @@ func TestAChangeWarnsOfTheProtectionThatItMisses(t *testing.T) {
 	} {
 		if got := fmt.Sprint(Losses(change[0], change[1])); !strings.Contains(got, want) {
 			t.Errorf("got %s, want %q", got, want)
+		}
+	}
+}
+
+func TestOnlyTheChangeToHTTPWarnsOfOlderConnections(t *testing.T) {
+	closed := state.Restrictions{{Kind: state.RestrictBasic, Value: "/users"}}
+	routed := func(http bool, to string, all state.Restrictions) *state.View {
+		front := &state.Service{Name: "front", Routes: state.Routes{"*": {To: to}}}
+		front.Listen.Text, front.HTTP.Heads = "80", http
+		app := &state.Service{Name: "app", Servers: []state.Server{{Address: state.Address{Host: "web"}}}, Restrictions: all}
+		return &state.View{Services: []*state.Service{app, front}}
+	}
+	for name, c := range map[string]struct {
+		before, after *state.View
+		want          bool
+	}{
+		"the listener gets http":    {routed(false, "app", nil), routed(true, "app", closed), true},
+		"without a restriction":     {routed(false, "app", nil), routed(true, "app", nil), false},
+		"it had no clients":         {routed(false, "other", nil), routed(true, "app", closed), false},
+		"the listener had http":     {routed(true, "app", nil), routed(true, "app", closed), false},
+		"another change":            {routed(true, "app", closed), routed(true, "app", closed), false},
+		"another, and without http": {routed(false, "app", closed), routed(false, "app", closed), false},
+	} {
+		if got := fmt.Sprint(Losses(c.before, c.after)); strings.Contains(got, "service app has from before http") != c.want {
+			t.Errorf("%s: got %s, want the warning: %t", name, got, c.want)
 		}
 	}
 }
