@@ -43,3 +43,29 @@ func TestASecondPrimaryIsReportedWithTheCommandThatAdmitsIt(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAdviceCallsNeitherPrimaryStale(t *testing.T) {
+	s := serviceOf(isUp, facts.Condition{State: "failed", Why: "a_second_primary"})
+	s.SinglePrimary = true
+	all := serviceProblems(&s)
+	if len(all) != 2 || !strings.Contains(all[1].Why, "cannot tell which of the two has the newer data") {
+		t.Fatalf("got %+v, want two problems, of which the server's admits what pen cannot know", all)
+	}
+	for _, p := range all {
+		if !strings.HasPrefix(p.Fix, "compare their data") || strings.Contains(p.Why, "stale") {
+			t.Errorf("got %q and %q, want a comparison before anything else", p.Why, p.Fix)
+		}
+	}
+}
+
+func TestAServiceWithoutClientsNamesThePrimaryThatIsKeptOut(t *testing.T) {
+	for why, want := range map[string]string{
+		"a_second_primary":                     "not served: server 1 (a:80) is kept out as a second primary",
+		"a_second_primary;_connection_refused": "not served: no server is the primary",
+	} {
+		s := serviceOf(facts.Condition{State: "failed", Replica: true}, facts.Condition{State: "failed", Why: why})
+		if s.Text != want {
+			t.Errorf("%s: got %q, want %q", why, s.Text, want)
+		}
+	}
+}

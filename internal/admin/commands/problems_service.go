@@ -51,7 +51,7 @@ func serversText(f *facts.Service) string {
 	case all == 0 && !f.Serverless:
 		return "has no server"
 	case f.Usable == 0 && replicas > 0:
-		return notServed + "no server is the primary"
+		return notServed + noPrimaryText(f)
 	case f.Usable == 0 && all == 1:
 		return notServed + "its server is not available"
 	case f.Usable == 0 && !f.Serverless:
