@@ -301,28 +301,29 @@ func TestWebAnswersPrograms(t *testing.T) {
 		do           facts.Action
 		says, server string
 	}{
-		{facts.Action{Do: "drain", Service: "default", Server: 1}, "gets no new clients; known clients still get it", "state drain"},
-		{facts.Action{Do: "leave", Service: "default", Server: 0}, "the only server of default that gets clients now", "state leave"},
-		{facts.Action{Do: "ready", Service: "default", Server: 0}, "gets clients again", "state up"},
-		{facts.Action{Do: "out", Service: "default", Server: 0, Seconds: 3600}, "no new clients for 60 min", "state out until 20"},
-		{facts.Action{Do: "ready", Service: "default", Server: 0}, "gets clients again", "state up"},
+		{facts.Action{Do: "drain", Service: "default", Server: new(1)}, "gets no new clients; known clients still get it", "state drain"},
+		{facts.Action{Do: "leave", Service: "default", Server: new(0)}, "the only server of default that gets clients now", "state leave"},
+		{facts.Action{Do: "ready", Service: "default", Server: new(0)}, "gets clients again", "state up"},
+		{facts.Action{Do: "out", Service: "default", Server: new(0), Seconds: 3600}, "no new clients for 60 min", "state out until 20"},
+		{facts.Action{Do: "ready", Service: "default", Server: new(0)}, "gets clients again", "state up"},
 	} {
-		before := d.ask("server " + strconv.Itoa(tt.do.Server))
+		before := d.ask("server " + strconv.Itoa(*tt.do.Server))
 		contains(t, "preview", act("/api/v1/preview", tt.do), tt.says)
-		if now := d.ask("server " + strconv.Itoa(tt.do.Server)); now != before {
+		if now := d.ask("server " + strconv.Itoa(*tt.do.Server)); now != before {
 			t.Errorf("a preview of %+v did something: %s", tt.do, now)
 		}
 		if said := act("/api/v1/act", tt.do); strings.Contains(said, "error") {
 			t.Errorf("%+v: %s", tt.do, said)
 		}
-		contains(t, fmt.Sprint(tt.do), d.ask("server "+strconv.Itoa(tt.do.Server)), tt.server)
+		contains(t, fmt.Sprint(tt.do), d.ask("server "+strconv.Itoa(*tt.do.Server)), tt.server)
 	}
 	for _, a := range []facts.Action{
 		{Do: "transfer"},
 		{Do: "exit"},
-		{Do: "drain", Service: "default", Server: 7},
-		{Do: "drain", Service: "default server 0 state drain\n", Server: 1},
-		{Do: "out", Service: "default"},
+		{Do: "drain", Service: "default", Server: new(7)},
+		{Do: "drain", Service: "default server 0 state drain\n", Server: new(1)},
+		{Do: "out", Service: "default", Server: new(0)},
+		{Do: "maint", Service: "default"},
 	} {
 		contains(t, fmt.Sprintf("%+v", a), act("/api/v1/act", a), "error")
 	}

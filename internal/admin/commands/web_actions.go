@@ -45,15 +45,18 @@ func (h *Handler) plan(ctx context.Context, a facts.Action) (planned, error) {
 	if !ok {
 		return planned{}, errors.New("expected ready, drain, leave, maint, out or transfer")
 	}
+	if a.Server == nil {
+		return planned{}, fmt.Errorf(`%s needs the number of a server, as in "server":1`, a.Do)
+	}
 	n := h.Facts(ctx)
 	at := slices.IndexFunc(n.Services, func(s facts.Service) bool { return s.Name == a.Service })
 	if at < 0 {
 		return planned{}, errors.New("there is no such service")
 	}
 	service := &n.Services[at]
-	at = slices.IndexFunc(service.Servers, func(s facts.Server) bool { return s.Number == a.Server })
+	at = slices.IndexFunc(service.Servers, func(s facts.Server) bool { return s.Number == *a.Server })
 	if at < 0 {
-		return planned{}, fmt.Errorf("service %s has no server %d", service.Name, a.Server)
+		return planned{}, fmt.Errorf("service %s has no server %d", service.Name, *a.Server)
 	}
 	server := &service.Servers[at]
 	p := planned{line: fmt.Sprintf("service %s server %d %s", service.Name, server.Number, do.word)}

@@ -4,7 +4,7 @@ package facts
 type Action struct {
 	Do      string `json:"do"` // ready, drain, leave, maint, out: to a server; transfer: the virtual addresses
 	Service string `json:"service,omitempty"`
-	Server  int    `json:"server,omitempty"`
+	Server  *int   `json:"server,omitempty"`  // its number; a pointer, since 0 is a server
 	Seconds int    `json:"seconds,omitempty"` // out: for how long
 	Node    string `json:"node,omitempty"`    // transfer: the target; empty: the best node
 }
