@@ -167,6 +167,17 @@ func exportsWhere(series string, is func(float64) bool) func(scrape) bool {
 	}
 }
 
+func TestIntendedRefusalsFireNoAlert(t *testing.T) {
+	var a alarms
+	fire := []string{"PenClientsRefused"}
+	for reason, want := range map[string][]string{"banned": nil, "tls_revoked": nil, "path": nil, "auth": nil, "auth_unavailable": fire, "acl": fire} {
+		series := fmt.Sprintf(`pen_service_refused_total{job="pen",service="shop",reason=%q}`, reason)
+		after := scrape{time.Unix(1, 0), map[string]float64{series: 1}}
+		a.tests = append(a.tests, lasting(scrape{at: time.Unix(0, 0)}, after, want...))
+	}
+	a.judge(t)
+}
+
 func TestTheCertificateAlertAllowsForTheLifetime(t *testing.T) {
 	const hour, day = 3600, 86400
 	var a alarms
