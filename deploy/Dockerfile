@@ -3,6 +3,8 @@
 #	docker build -f deploy/Dockerfile -t pen .
 FROM golang:1.26 AS build
 RUN apt-get update && apt-get install -y --no-install-recommends libcap2-bin
+# The image would otherwise ignore the line `toolchain` of go.mod.
+ENV GOTOOLCHAIN=auto
 WORKDIR /src
 COPY go.mod go.sum ./
 COPY third_party third_party

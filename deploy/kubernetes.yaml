@@ -33,6 +33,9 @@ spec:
     - name: pen
       image: localhost/pen
       imagePullPolicy: IfNotPresent
+      # Without requests the pod has the least CPU weight, beside etcd and the API server.
+      resources:
+        requests: {cpu: 100m, memory: 256Mi}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532

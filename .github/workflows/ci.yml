@@ -37,7 +37,7 @@ jobs:
         exclude:
           - {scope: gate, stages: peers packaging portable}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # earlier releases are built from the history
           persist-credentials: false
