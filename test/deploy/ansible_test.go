@@ -16,7 +16,7 @@ import (
 )
 
 // TestAnsible runs the playbook for three nodes of a lab, then for two of them, which changes
-// nothing. Then it changes over to stored_config.
+// nothing. Then it changes over to stored_config. It must print what pen warns of.
 func TestAnsible(t *testing.T) {
 	rig.Long(t, rig.MakesLoad)
 	for _, program := range []string{"ansible-playbook", "setpriv"} {
@@ -55,6 +55,13 @@ func TestAnsible(t *testing.T) {
 	if out := play("--limit", "!"+s.nodes[0].Name); strings.Count(out, "changed=0") != len(s.nodes)-1 {
 		t.Errorf("the second time something changes:\n%s", out)
 	}
+	if out := play("--check", "--diff"); strings.Count(out, "changed=0") != len(s.nodes) {
+		t.Errorf("a dry run finds a change:\n%s", out)
+	}
+	const idle = `{"pen_edition": "", "pen_settings": ["ssl_servers_ca_file www.pem"]}`
+	if out := play("-e", idle, "--start-at-task", "Write the file"); !strings.Contains(out, "ssl_servers_ca_file") {
+		t.Errorf("want a warning of the line without effect, got:\n%s", out)
+	}
 
 	const stored = `{"pen_stored_config": true, "pen_listen": 81, "pen_node_settings": ["access_log_format json"]}`
 	const misplaced = `{"pen_stored_config": true, "pen_settings": ["web 8080"]}`
@@ -66,8 +73,15 @@ func TestAnsible(t *testing.T) {
 	if out := s.nodes[0].inside("penctl revisions files; penctl access_log_format"); !strings.Contains(out, "www.pem") || !strings.Contains(out, "json") {
 		t.Errorf("want the certificate in the revision, and the node's setting, got:\n%s", out)
 	}
-	if out := play("-e", stored, "--start-at-task", "Apply the services"); strings.Contains(out, "changed=1") {
-		t.Errorf("the second apply changes something:\n%s", out)
+	if out := play("-e", stored, "--start-at-task", "Apply the services"); strings.Contains(out, "changed=1") || strings.Contains(out, "warning: ") {
+		t.Errorf("the second apply changes something, or warns:\n%s", out)
+	}
+	if out := s.nodes[0].inside("penctl service default tracking"); !strings.Contains(out, "3600") {
+		t.Errorf("got tracking %s, want that of the inventory's edition", out)
+	}
+	s.nodes[0].inside("cd /etc/pen && (cat site.conf; echo timeout 9) >other.conf && penctl replace site.conf=other.conf")
+	if out := play("-e", stored, "--start-at-task", "Apply the services"); !strings.Contains(out, "penctl replace site.conf=FILE") {
+		t.Errorf("want the warning of apply, got:\n%s", out)
 	}
 	if out, err := try("--start-at-task", "Apply the services"); err != nil || !strings.Contains(string(out), "Set pen_stored_config") {
 		t.Errorf("got %v, want a warning of files that the cluster ignores:\n%s", err, out)

@@ -94,6 +94,22 @@
       sh -c 'trap "rm -f $1" EXIT; install -m 644 "$0" "$1" && pen --check -F "$1"' %s /etc/pen/.pen.conf.new
   notify: Reload
 
+# The validation above shows its output only if it fails.
+- name: Check the file for warnings
+  ansible.builtin.command: pen --check -F /etc/pen/pen.conf
+  register: pen_file_checked
+  changed_when: false
+  failed_when: false
+
+- name: Report what the checks have found
+  ansible.builtin.debug:
+    msg: "{{ pen_findings }}"
+  vars:
+    pen_findings: >-
+      {{ [pen_checked, pen_file_checked] | map(attribute='stdout_lines', default=[]) | flatten
+      + [pen_checked, pen_file_checked] | map(attribute='stderr_lines', default=[]) | flatten }}
+  when: pen_findings | length > 0
+
 - name: Start
   ansible.builtin.systemd:
     name: pen
@@ -112,6 +128,7 @@
   retries: 30
   delay: 1
   changed_when: false
+  when: not ansible_check_mode
 
 # This is no handler, so that the next run repeats an apply that was refused.
 - name: Apply the services
@@ -119,7 +136,17 @@
   register: pen_applied
   changed_when: not pen_applied.stdout.startswith('no difference')
   run_once: true
-  when: pen_stored_config | bool
+  when: pen_stored_config | bool and not ansible_check_mode
+
+- name: Report the warnings of apply
+  ansible.builtin.debug:
+    msg: "{{ pen_warnings }}"
+  vars:
+    pen_warnings: >-
+      {{ pen_applied.stdout_lines | default([]) | select('match', 'warning: ') | list
+      + pen_applied.stderr_lines | default([]) }}
+  run_once: true
+  when: pen_warnings | length > 0
 
 - name: Look for a revision
   ansible.builtin.command: penctl /run/pen/ctl revisions files
