@@ -13,10 +13,10 @@ const ann, bob, eve = "ann:$apr1$a$VEpBc9VHGUKwI9.yg13Iu0\n", "bob:$apr1$b$VEpBc
 func TestAChangeNamesTheUsersThatItAddsAndRemoves(t *testing.T) {
 	with := func(users string) *state.Files { return &state.Files{Data: map[string][]byte{"users": []byte(users)}} }
 	for _, c := range []struct{ from, to, want string }{
-		{bob, ann + bob + eve, "[hint: users gains these users: ann and eve]"},
-		{ann + bob, bob, "[hint: users loses these users: ann]"},
-		{ann + bob, "", "[warning: users admits nobody any more, and loses these users: ann and bob]"},
-		{ann + bob, strings.Replace(ann, "$a$", "$x$", 1) + bob, "[hint: users gives these users another password: ann]"},
+		{bob, ann + bob + eve, "[hint: added to the file users: ann and eve]"},
+		{ann + bob, bob, "[hint: removed from the file users: ann]"},
+		{ann + bob, "", "[warning: the file users admits nobody any more; removed: ann and bob]"},
+		{ann + bob, strings.Replace(ann, "$a$", "$x$", 1) + bob, "[hint: another password in the file users: ann]"},
 		{ann + bob, bob + ann, "[]"},
 		{ann, "damaged", "[]"},
 		{"a page", "another page", "[]"},
