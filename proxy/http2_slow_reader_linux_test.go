@@ -42,4 +42,7 @@ func TestHTTP2SlowReaderIsIdleOnlyWhenItStops(t *testing.T) {
 	case <-time.After(hangs):
 		t.Error("the response goes on although the client has stopped")
 	}
+	if got := s.Stats("").IdledOut; got != 1 {
+		t.Errorf("got %d connections counted as cut off, want 1", got)
+	}
 }

@@ -424,6 +424,9 @@ func TestIdleTimeout(t *testing.T) {
 	if got := all(t, busy); len(got) != beats {
 		t.Errorf("the busy one got only %d bytes", len(got))
 	}
+	if got := s.Stats("").IdledOut; got != 1 {
+		t.Errorf("got %d connections counted as cut off, want 1", got)
+	}
 }
 
 func TestIdleTimeoutOfHalfClosed(t *testing.T) {

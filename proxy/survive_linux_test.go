@@ -298,6 +298,9 @@ func TestPromotedConnectionIsEndedForBothPeers(t *testing.T) {
 					t.Errorf("the server got %v, want a reset", err)
 				}
 				n.ended(why)
+				if got := n.Stats("").IdledOut; (got == 1) != (why == Idle) {
+					t.Errorf("got %d connections counted as cut off by idle_timeout", got)
+				}
 			})
 		})
 	}

@@ -279,6 +279,9 @@ func TestIdleFlowsEnd(t *testing.T) {
 	if took := time.Since(begun); took < time.Second {
 		t.Errorf("ended after %v", took)
 	}
+	if got := s.Stats("").IdledOut; got != 0 {
+		t.Errorf("got %d connections counted as cut off, want 0", got)
+	}
 }
 
 // When all places are taken, the flow that was used longest ago goes, and one that

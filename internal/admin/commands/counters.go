@@ -107,6 +107,9 @@ func (h *Handler) serviceMetrics(from statsSource, v *state.Service, clients cli
 		m.Gauge("refusing", int(metrics.Bool(s.Refusing)), "Whether clients are refused because all servers fail their health checks.")
 	}
 	m.Counter("connections_lost_server", s.LostServer, "Connections reset because their server was gone or down (on_down).")
+	if v.Protocol != state.UDP {
+		m.Counter("connections_idle_timeout", s.IdledOut, "Connections reset by idle_timeout, except HTTP connections between requests.")
+	}
 	m.Counter("failovers", s.Failovers, "Failed connects after which another server was tried.")
 	m.Counter("connections_paused", s.Paused, "Clients that have waited for a failed server: the last one, or with retries their own.")
 	m.Counter("retries_limited", s.RetriesLimited, "Times that retries paused a quarter of conn_max within a second; further clients are moved.")

@@ -43,6 +43,9 @@ func (c *ResponseCounts) Total() uint64 { return sum(c.ByClass[:]) }
 // Errors returns the number of requests that got a 5xx response, or have failed without one.
 func (c *ResponseCounts) Errors() uint64 { return c.ByClass[ServerError] + c.ByClass[Failed] }
 
+// Redirects returns the number of 3xx responses.
+func (c *ResponseCounts) Redirects() uint64 { return c.ByClass[ClassOf(300)] }
+
 // ClientErrors returns the number of 4xx responses.
 func (c *ResponseCounts) ClientErrors() uint64 { return c.ByClass[ClassOf(400)] }
 
