@@ -3,6 +3,7 @@
 package process
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"net"
 	"net/http"
@@ -163,6 +164,59 @@ func TestClientErrorsAreANote(t *testing.T) {
 	}
 	top, _ := d.penctl("top")
 	contains(t, "top", top, "100 % of the responses were 4xx")
+}
+
+func TestRedirectsAreANoteWhereServersShouldAnswer(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		lines  string
+		status int
+		noted  bool
+	}{
+		{"server web1 {a}", http.StatusMovedPermanently, true},
+		{"server web1 {a}; redirect https", http.StatusOK, true},
+		{"server web1 {a}", http.StatusOK, false},
+		{"redirect https", http.StatusOK, false},
+	} {
+		d := place(t)
+		webServer(t, d.backendAddr(0), nil, func(*http.Request) int { return c.status })
+		d.startWithLines("listen {listen}; http; " + c.lines)
+		for range 10 {
+			request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, d.expand([]string{"http://{listen}"})[0], nil) // the URL is valid
+			response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			response.Body.Close()
+		}
+		d.awaitReply("facts", `"recent":10`)
+		if report := d.ask("doctor"); strings.Contains(report, "note: default: 100 % of 10 requests in the last minute got 3xx") != c.noted {
+			t.Errorf("%s, status %d: want a note: %t, got\n%s", c.lines, c.status, c.noted, report)
+		}
+		d.awaitProblems()
+	}
+}
+
+func TestAPlainCheckOfServersWithTLSIsANote(t *testing.T) {
+	t.Parallel()
+	const note = "if that port expects TLS, use `health https`"
+	d := place(t)
+	host, _, _ := net.SplitHostPort(d.backendAddr(0))
+	webServer(t, host+":9000", nil, func(*http.Request) int { return http.StatusBadRequest }) // as nginx does at a port for TLS
+	d.startWithLines("listen {listen}; health http /; health_interval 0.2; health_port 9000; server web1 {a}")
+	if d.awaitReply("doctor", "HTTP 400"); strings.Contains(d.ask("doctor"), note) {
+		t.Errorf("a service without ssl_servers has the note:\n%s", d.ask("doctor"))
+	}
+	d.ask("ssl_servers insecure")
+	d.awaitReply("doctor", note)
+}
+
+func TestAnUnrecognizedNamePointsToHealthHost(t *testing.T) {
+	t.Parallel()
+	d := place(t)
+	webServer(t, d.backendAddr(0), func(l net.Listener) net.Listener { return tls.NewListener(l, &tls.Config{}) }, nil) // no name has a certificate
+	d.startWithLines("listen {listen}; health https /; health_interval 0.2; server web1 {a}")
+	d.awaitReply("doctor", "unrecognized name", "mend: set `health_host NAME`")
 }
 
 func TestDoctorReportsAMisplacedAccessLine(t *testing.T) {

@@ -20,6 +20,8 @@ func failureAdvice(s *facts.Service, v *facts.Server) (why, fix string) {
 		return "pen encrypts, and the server expects plain text", "remove `ssl_servers`, or use the server's port for TLS"
 	case strings.HasPrefix(handshake, "certificate is not for"):
 		return "pen expects another name than those in the server's certificate", "set `ssl_servers_name NAME`, with a name from that certificate"
+	case strings.HasSuffix(handshake, "unrecognized name"):
+		return "the server refuses a handshake without the name of one of its sites", "set `health_host NAME` for a check with its own TLS, or `ssl_servers_name NAME`"
 	case strings.HasPrefix(handshake, "certificate signed by unknown"):
 		return "pen does not know the server's CA, or the server sends no chain", "set `ssl_servers_ca_file FILE`, with the certificate of that CA"
 	}

@@ -27,7 +27,7 @@ func (h *Handler) responses(s *state.Service) map[int]proxy.ResponseCounts {
 }
 
 func requestsOf(c *proxy.ResponseCounts) history.Requests {
-	return history.Requests{Total: c.Total(), Errors: c.Errors(), Answered: c.Answered(), Micros: c.Micros, ClientErrors: c.ClientErrors()}
+	return history.Requests{Total: c.Total(), Errors: c.Errors(), Answered: c.Answered(), Micros: c.Micros, ClientErrors: c.ClientErrors(), Redirects: c.Redirects()}
 }
 
 // requestCounts returns the counters of all servers that have had requests.
@@ -69,6 +69,7 @@ func requestFacts(total, recent history.Requests, perSecond float64) *facts.Requ
 		Total: total.Total, Errors: total.Errors, PerSecond: perSecond, Recent: recent.Total,
 		ErrorShare: float64(recent.Errors) / float64(max(recent.Total, 1)), TimeUS: recent.MeanTime().Microseconds(),
 		ClientErrorShare: float64(recent.ClientErrors) / float64(max(recent.Total, 1)),
+		RedirectShare:    float64(recent.Redirects) / float64(max(recent.Total, 1)),
 	}
 }
 

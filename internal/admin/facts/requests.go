@@ -14,4 +14,6 @@ type Requests struct {
 
 	// ClientErrorShare is that of 4xx responses in the last minute. They are no errors.
 	ClientErrorShare float64 `json:"client_error_share,omitempty"`
+	// RedirectShare is that of 3xx responses in the last minute.
+	RedirectShare float64 `json:"redirect_share,omitempty"`
 }

@@ -14,11 +14,12 @@ type Requests struct {
 	Answered      uint64 // those that have a response time
 	Micros        uint64 // the sum of these times
 	ClientErrors  uint64 // those with a 4xx response, which are no Errors
+	Redirects     uint64 // those with a 3xx response
 }
 
 // Plus returns the sum of both.
 func (r Requests) Plus(o Requests) Requests {
-	return Requests{r.Total + o.Total, r.Errors + o.Errors, r.Answered + o.Answered, r.Micros + o.Micros, r.ClientErrors + o.ClientErrors}
+	return Requests{r.Total + o.Total, r.Errors + o.Errors, r.Answered + o.Answered, r.Micros + o.Micros, r.ClientErrors + o.ClientErrors, r.Redirects + o.Redirects}
 }
 
 // since returns the growth of the counters. If they have started again, that is all of them.
@@ -26,11 +27,15 @@ func (r Requests) since(before Requests) Requests {
 	if r.restarted(before) {
 		return r
 	}
-	return Requests{r.Total - before.Total, r.Errors - before.Errors, r.Answered - before.Answered, r.Micros - before.Micros, r.ClientErrors - before.ClientErrors}
+	return Requests{
+		r.Total - before.Total, r.Errors - before.Errors, r.Answered - before.Answered, r.Micros - before.Micros,
+		r.ClientErrors - before.ClientErrors, r.Redirects - before.Redirects,
+	}
 }
 
 func (r Requests) restarted(before Requests) bool {
-	return r.Total < before.Total || r.Errors < before.Errors || r.Answered < before.Answered || r.Micros < before.Micros || r.ClientErrors < before.ClientErrors
+	return r.Total < before.Total || r.Errors < before.Errors || r.Answered < before.Answered || r.Micros < before.Micros ||
+		r.ClientErrors < before.ClientErrors || r.Redirects < before.Redirects
 }
 
 // MeanTime returns the mean response time; 0 if there was no response.

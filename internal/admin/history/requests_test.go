@@ -31,7 +31,7 @@ func TestRequestSamples(t *testing.T) {
 	var r Recorder
 	web, db, now := Key{"web", 0}, Key{"db", 0}, time.Unix(1000, 0)
 	r.Record(now, []Reading{{Key: web, HTTP: true}, {Key: db}}, true)
-	r.Record(now.Add(Step), []Reading{{Key: web, HTTP: true, Requests: Requests{50, 5, 40, 80_000, 0}}, {Key: db}}, true)
+	r.Record(now.Add(Step), []Reading{{Key: web, HTTP: true, Requests: Requests{50, 5, 40, 80_000, 0, 0}}, {Key: db}}, true)
 	all := r.History().Series
 	if s := all[1]; s.Requests[Length-1] != 10 || s.Errors[Length-1] != 1 || s.ResponseTime[Length-1] != 2 {
 		t.Errorf("got %v requests, %v errors, %v ms; want 10, 1, 2", s.Requests[Length-1], s.Errors[Length-1], s.ResponseTime[Length-1])

@@ -341,7 +341,7 @@ function showService(e, s, n) {
   }
   if (s.waiting) figures.push(["waiting to be accepted", count(s.waiting)]);
   if (s.queue) figures.push(["queued", `${count(s.queued)} of ${count(s.queue)}`]);
-  const refused = Object.entries(s.refused).map(([why, times]) => `${count(times)} ${why.replaceAll("_", " ")}`);
+  const refused = Object.entries(s.refused).map(([why, times]) => `${why.replaceAll("_", " ")}: ${count(times)}`);
   if (refused.length) figures.push(["refused in the last 10 min", count(total(whole.failures))], ["refused since the start", refused.join(", ")]);
   list(numbers, figures, (f) => f[0], () => el("div", "", el("dt", ""), el("dd", "")), (d, [title, value, requests]) => {
     tell(d.children[0], title);
