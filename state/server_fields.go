@@ -32,7 +32,7 @@ var serverFields = []serverField{
 		bit: FieldPort, name: "port",
 		text: func(s *Server) string { return fmt.Sprint(s.Port) },
 		code: func(c *coder, s *Server) { c.uint16(&s.Port) },
-		same: func(a, b *Server) bool { return a.Port == b.Port },
+		same: func(a, b *Server) bool { return a.Port == b.Port && a.SamePort == b.SamePort },
 		set:  func(to, from *Server) { to.setAddress(to.Address, from.Port) },
 	},
 	numberField(FieldSoft, "max", func(s *Server) *int { return &s.Soft }),
@@ -109,9 +109,17 @@ var serverFields = []serverField{
 		same: func(a, b *Server) bool { return a.HealthPort == b.HealthPort },
 		set:  func(to, from *Server) { to.HealthPort = from.HealthPort },
 	},
+	{
+		bit: FieldSamePort, name: "same_port",
+		text: func(s *Server) string { return fmt.Sprint(s.SamePort) },
+		code: func(c *coder, s *Server) { c.bool(&s.SamePort) },
+		// To an operator it is a value of the port, so a merge takes both from one side.
+		same: func(a, b *Server) bool { return a.SamePort == b.SamePort && (!a.SamePort || a.Port == b.Port) },
+		set:  func(to, from *Server) { to.SamePort = from.SamePort },
+	},
 }
 
-const allFields = FieldHealthPort<<1 - 1
+const allFields = FieldSamePort<<1 - 1
 
 func numberField(bit ServerFields, name string, field func(*Server) *int) serverField {
 	return serverField{
