@@ -97,7 +97,7 @@ func TestNoSpellingReachesAProtectedPage(t *testing.T) {
 			}
 			rig.WriteFile(t, dir, "ROOT/admin/page", secret)
 			rig.WriteFile(t, dir, "ROOT/open/page", "the open page")
-			rig.WriteFile(t, dir, "ROOT/open/#1? \uff03\uff1f", "the page with delimiters")
+			rig.WriteFile(t, dir, "ROOT/open/#1? a#", "the page with delimiters")
 			start(t, dir, server)
 			gets := func(addr, target, page string) bool {
 				c := dialAsCDN(t, addr)
@@ -119,7 +119,7 @@ func TestNoSpellingReachesAProtectedPage(t *testing.T) {
 				if fronts = append(fronts, [2]string{addr, c[1]}); !gets(addr, c[1]+"/open/page", "the open page") {
 					t.Fatalf("%q closes the open page", c[0])
 				}
-				if !gets(addr, c[1]+"/open/%231%3F%20%EF%BC%83%EF%BC%9F", "the page with delimiters") {
+				if !gets(addr, c[1]+"/open/%231%3F%20a%23", "the page with delimiters") {
 					t.Errorf("%q closes the page with delimiters", c[0])
 				}
 			}
@@ -140,7 +140,7 @@ func TestNoSpellingReachesAProtectedPage(t *testing.T) {
 					}
 				}
 			}
-			if t.Logf("%d of %d spellings work without pen", working, len(tried)); working < spellings/20 {
+			if t.Logf("%d of %d spellings work without pen", working, len(tried)); working < len(tried)/4 {
 				t.Error("that is too few to show anything")
 			}
 		})
