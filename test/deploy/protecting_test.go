@@ -3,6 +3,7 @@
 package deploy
 
 import (
+	"net/url"
 	"os"
 	"os/exec"
 	"slices"
@@ -87,6 +88,18 @@ func TestGuideToPathsAndPasswords(t *testing.T) {
 	gets("-u ann:secret-1"+secure, "status 200")
 }
 
+// providerSettings are those of oauth2-proxy that the guide leaves to its reader.
+const providerSettings = `
+provider = "keycloak"
+login_url = "http://10.0.0.10:81/authorize"
+redeem_url = "http://10.0.1.1:8081/token"
+validate_url = "http://10.0.1.1:8081/user"
+client_id = "pen"
+client_secret = "secret"
+cookie_secret = "0123456789abcdef0123456789abcdef"
+email_domains = ["example.com"]
+`
+
 // Chromium signs in through oauth2-proxy. nginx is the application, and an identity provider that takes
 // everybody for ann.
 func TestGuideToSingleSignOn(t *testing.T) {
@@ -107,16 +120,7 @@ func TestGuideToSingleSignOn(t *testing.T) {
 		location /token { return 200 '{"access_token": "token"}'; }
 		location /user { return 200 '{"email": "ann@example.com", "groups": ["staff"]}'; }
 	}`)
-	gateway := o.startServer("oauth2-proxy", "--config", rig.WriteFile(t, o.Dir, "sso.cfg", guideBlock(t, "protecting.md", "Single sign-on", "toml")+`
-provider = "keycloak"
-login_url = "http://10.0.0.10:81/authorize"
-redeem_url = "http://10.0.1.1:8081/token"
-validate_url = "http://10.0.1.1:8081/user"
-client_id = "pen"
-client_secret = "secret"
-cookie_secret = "0123456789abcdef0123456789abcdef"
-email_domains = ["example.com"]
-`))
+	gateway := o.startServer("oauth2-proxy", "--config", rig.WriteFile(t, o.Dir, "sso.cfg", guideBlock(t, "protecting.md", "Single sign-on", "toml")+providerSettings))
 	o.applyExample(guideBlock(t, "protecting.md", "Single sign-on", "pen") + "service provider\nlisten 81\nserver a 10.0.1.1:8081\n")
 	o.aroundTakeover(func() {
 		o.clientGets(curl, "status 302")
@@ -128,4 +132,19 @@ email_domains = ["example.com"]
 	})
 	gateway.Kill()
 	o.clientGets(curl, "status 503")
+}
+
+// oauth2-proxy hands the visitor's page to the provider in the parameter state, and returns there.
+func TestGuideToOneGatewayForSeveralSites(t *testing.T) {
+	rig.Slow(t)
+	if _, err := exec.LookPath("oauth2-proxy"); err != nil {
+		t.Skip("needs oauth2-proxy")
+	}
+	const page, heading = "protecting.md", "One gateway for several sites"
+	o := gettingStarted(t)
+	curl := append(o.withCertificate(), "--insecure", "-w", "%{redirect_url}", "https://wiki.example.com/report")
+	settings := guideBlock(t, page, "Single sign-on", "toml") + guideBlock(t, page, heading, "toml") + providerSettings
+	o.startServer("oauth2-proxy", "--config", rig.WriteFile(t, o.Dir, "sso.cfg", settings))
+	o.applyExample(guideBlock(t, page, heading, "pen"))
+	o.clientGets(curl, "redirect_uri="+url.QueryEscape("https://auth.example.com/oauth2/callback"), url.QueryEscape(":https://wiki.example.com/report"))
 }
