@@ -1,7 +1,10 @@
 # An image with nothing in it but pen, penctl and the public certificate authorities.
 #
 #	docker build -f deploy/Dockerfile -t pen .
-FROM golang:1.26 AS build
+#
+# Go compiles for the other architectures, so they need no emulator. Docker's legacy builder sets
+# neither BUILDPLATFORM nor TARGETARCH, and builds for its own machine.
+FROM --platform=${BUILDPLATFORM:-linux} golang:1.26 AS build
 RUN apt-get update && apt-get install -y --no-install-recommends libcap2-bin
 # The image would otherwise ignore the line `toolchain` of go.mod.
 ENV GOTOOLCHAIN=auto
@@ -12,7 +15,8 @@ RUN go mod download
 COPY . .
 # Without it the programs have the version number of the source, and no commit.
 ARG VERSION=
-RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION" -o /image/ ./cmd/pen ./cmd/penctl
+ARG TARGETARCH
+RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION" -o /image/ ./cmd/pen ./cmd/penctl
 # An engine gives capabilities to nobody but root. These come with the program instead, and
 # only as far as the container has them: without any, pen serves as a node alone.
 RUN setcap cap_net_admin,cap_net_raw,cap_net_bind_service,cap_bpf,cap_perfmon+p /image/pen
