@@ -21,8 +21,34 @@ func needsReplication(view *state.View, sv *state.Service) bool {
 
 func (cfg *tableConfig) isLocal() bool { return cfg.local.Table != nil }
 
+// No other node waits for a local table, so a busy one gets few batches. A client that returns
+// meanwhile is still in the overlay, and costs one look-up. With DNS, each query is a visit.
+const (
+	localBusy  = 8 // clients in a batch, from which the next one waits for localPause
+	localPause = 5 * time.Second
+)
+
+// gatherLocally waits for localPause, or until a batch is full or the table is replicated.
+func (at *Table) gatherLocally(ctx context.Context) {
+	select {
+	case <-time.After(localPause):
+	case <-at.urgent:
+	case <-ctx.Done():
+	}
+}
+
+// settle brings a local table up to date for a reader, who thus never sees localPause.
+func (at *Table) settle() {
+	if at.config.Load().isLocal() {
+		ctx, cancel := context.WithTimeout(context.Background(), batchRetry) // saveTime may lack a quorum
+		defer cancel()
+		_ = at.Flush(ctx) // the clients that are left have no slot yet
+	}
+}
+
 // LocalLen returns the number of clients in the table, and whether that table is a local one.
 func (at *Table) LocalLen() (clients int, local bool) {
+	at.settle()
 	cfg := at.config.Load()
 	return cfg.table.Len(), cfg.isLocal()
 }

@@ -89,3 +89,60 @@ func TestOldClientsOfAFormerHolderEvictNobody(t *testing.T) {
 		s.wantServers(s.holder, 1, 1)
 	}, roundRobin(true), set(state.OptClientsMax, 2))
 }
+
+// burst lets so many new clients arrive at once, and waits for the batch that takes them.
+func (s *site) burst(first, clients int) {
+	for i := range clients {
+		s.holder.Record(clientN(first+i), present())
+	}
+	s.sleep(batchPause + batchGather)
+}
+
+func (s *site) wantMerged(want int) {
+	s.t.Helper()
+	if n := s.holder.config.Load().table.Len(); n != want {
+		s.t.Errorf("%d clients have a slot, want %d", n, want)
+	}
+}
+
+func TestOnlyABusyLocalTableDelaysItsBatches(t *testing.T) {
+	for _, c := range []struct{ first, next, merged int }{
+		{localBusy - 1, 1, localBusy},
+		{localBusy, 1, localBusy},
+		{localBusy, batchMax - 1, localBusy},
+		{localBusy, batchMax, localBusy + batchMax},
+		{batchMax + 1, 1, batchMax + 2},
+	} {
+		inSite(t, 6, func(s *site) {
+			s.burst(0, c.first)
+			s.burst(c.first, c.next)
+			s.wantMerged(c.merged)
+			s.sleep(localPause)
+			s.wantMerged(c.first + c.next)
+		}, roundRobin(true), set(state.OptClientsMax, 2*batchMax))
+	}
+}
+
+func TestAReaderSeesNoDelayOfALocalTable(t *testing.T) {
+	inSite(t, 6, func(s *site) {
+		s.burst(100, localBusy)
+		s.visit(0)
+		s.wantServers(s.holder, 1)
+		if n, _ := s.holder.LocalLen(); n != localBusy+1 {
+			s.t.Errorf("%d clients, want %d", n, localBusy+1)
+		}
+	}, roundRobin(true))
+}
+
+func TestReplicationIsNeverDelayedAsALocalTableIs(t *testing.T) {
+	for _, wasLocal := range []bool{true, false} {
+		inSite(t, 6, func(s *site) {
+			s.burst(100, localBusy)
+			if wasLocal {
+				s.change(roundRobin(false))
+			}
+			s.visit(0)
+			s.wantServers(s.standby, 1)
+		}, roundRobin(wasLocal))
+	}
+}

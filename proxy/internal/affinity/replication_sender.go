@@ -44,6 +44,9 @@ func (at *Table) Run(ctx context.Context) {
 			pause = min(2*pause, batchRetry)
 		case n == 0:
 			pause = 0 // nothing to wait for but the next client
+		case n >= localBusy && n < batchMax && at.config.Load().isLocal():
+			at.gatherLocally(ctx)
+			pause = batchPause // mostly over by now
 		default:
 			pause = batchPauseFor(n)
 		}
