@@ -24,6 +24,9 @@ type benchmark struct {
 	Auth    bool // a gateway is asked about each request
 	Site    bool // sticky cookies and an access log
 
+	Timing string        // of pen's clusters, if not the default
+	Slice  time.Duration // the clusters get their clients in turn, for so long each
+
 	Survive bool // pen's connections are forwarded by the kernel; the whole machine's time counts
 	Memory  bool // measures the memory for Workers clients, each time after a rest of Time
 
@@ -55,11 +58,9 @@ func (b benchmark) IsWebSocket() bool { return b.Protocol == load.WebSocket }
 // KeepsIdlers reports whether connections must outlast the default timeouts.
 func (b benchmark) KeepsIdlers() bool { return b.Memory || b.Idlers > 0 }
 
-// hasBaseline reports whether an older pen takes part. Older releases reject the DNS recipe's
-// settings and auth, and every contender makes a case with turns longer.
-func (b benchmark) hasBaseline() bool {
-	return !b.DNS && !b.Auth && !b.Password && (b.Turn == 0 || b.Reload)
-}
+// hasBaseline reports whether an older pen takes part. With a password, pen is its own peer. A crowd
+// takes too long to prepare.
+func (b benchmark) hasBaseline() bool { return !b.Password && b.Idlers == 0 }
 
 // roundsPerStart is 1, unless the processes take too long to prepare for each round.
 func (b benchmark) roundsPerStart() int {
@@ -72,7 +73,7 @@ func (b benchmark) roundsPerStart() int {
 // timeLimit is when processes count as hanging.
 func (b benchmark) timeLimit(contenders int) time.Duration {
 	limit := b.WarmUp + b.Time + 2*patience
-	if b.Turn > 0 || b.Memory || b.Survive {
+	if b.Turn > 0 || b.Slice > 0 || b.Memory || b.Survive {
 		limit += time.Duration(contenders) * (patience + time.Duration(b.roundsPerStart())*b.Time)
 	}
 	return limit
@@ -87,6 +88,7 @@ func benchmarks() []benchmark {
 		https     = load.Shape{TLS: true}
 		handshake = load.Shape{TLS: true, Life: 1, Workers: 16, Each: 1}
 		visitors  = load.Shape{TLS: true, Browser: true, Down: 8000, Life: 20, Sources: 50_000, Rate: 20, Workers: 20}
+		rush      = load.Shape{TLS: true, Browser: true, Down: 8000, Life: 20, Sources: 50_000, Rate: 1500, Workers: 75}
 		queries   = load.Shape{Protocol: load.UDP, Life: 1, Sources: 1000, Workers: 24, Volleys: 1, Each: 16}
 		download  = load.Shape{Down: load.MaxBody, Workers: 8, Each: 1}
 
@@ -96,6 +98,8 @@ func benchmarks() []benchmark {
 	)
 	const turn = 100 * time.Millisecond
 	all := []benchmark{
+		{Name: "site", Cluster: true, Shape: rush, Site: true, Slice: 250 * time.Millisecond, Rounds: 8, WarmUp: 500 * time.Millisecond, Time: 3 * time.Second},
+
 		{Name: "trip", Shape: trip},
 		{Name: "connect", Shape: connect},
 		{Name: "down", Shape: download, Relay: true, Peers: []string{haproxy}},
@@ -111,8 +115,8 @@ func benchmarks() []benchmark {
 		{Name: "ecdsa", Shape: handshake},
 		{Name: "rsa", Shape: handshake, RSA: true, Rounds: 5},
 		{Name: "udp", Shape: load.Shape{Protocol: load.UDP}, Peers: []string{nginx}},
-		// The warm-up outlasts idle_timeout, so that the expiry of flows is counted.
-		{Name: "dns", Shape: queries, DNS: true, Peers: []string{nginx, dnsdist}, Rounds: 5, WarmUp: 5500 * time.Millisecond, Time: 3 * time.Second},
+		// The warm-up outlasts idle_timeout, so that the expiry of flows is counted, and pen's first collection.
+		{Name: "dns", Shape: queries, DNS: true, Peers: []string{nginx, dnsdist}, WarmUp: 8500 * time.Millisecond, Time: 3 * time.Second},
 
 		{Name: "trip-own", Shape: trip, OwnCore: true},
 		{Name: "connect-own", Shape: connect, OwnCore: true},
@@ -136,12 +140,15 @@ func benchmarks() []benchmark {
 		{Name: "memory-websocket", Memory: true, Shape: load.Shape{Protocol: load.WebSocket, TLS: true}},
 
 		{Name: "idle", Cluster: true, Idle: true},
+		{Name: "idle-vm", Cluster: true, Idle: true, Timing: "vm"},
+		{Name: "idle-wan", Cluster: true, Idle: true, Timing: "wan"},
 		{Name: "disk", Cluster: true, Shape: visitors},
 		{Name: "site-slow", Cluster: true, Shape: visitors, Site: true},
 
 		{Name: "clients", Rounds: 5, Command: []string{"clients"}},
 		{Name: "large", Rounds: 6, Command: []string{"large"}},
 		{Name: "takeover", Rounds: 3, Command: []string{"failover", "-run=^(killed|power lost|planned)$"}},
+		{Name: "timings", Rounds: 3, Command: []string{"failover", "-timings", "-run=^power lost$"}},
 		{Name: "pair", Rounds: 3, Command: []string{"failover", "-pair"}},
 		{Name: "connections", Rounds: 3, Command: []string{"failover", "-connections", "-run=^(move|killed|power lost)$"}},
 	}
@@ -154,7 +161,7 @@ func benchmarks() []benchmark {
 func (b *benchmark) setDefaults() {
 	if b.Cluster {
 		b.OwnCore, b.Peers = true, []string{haproxy}
-		b.Rounds, b.WarmUp, b.Time = 1, 2*time.Second, 30*time.Second
+		b.Rounds, b.WarmUp, b.Time = cmp.Or(b.Rounds, 1), cmp.Or(b.WarmUp, 2*time.Second), cmp.Or(b.Time, 30*time.Second)
 	}
 	if b.Turn > 0 {
 		b.OwnCore, b.WarmUp, b.Time = true, 20*time.Millisecond, cmp.Or(b.Time, 4*b.Turn)

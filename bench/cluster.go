@@ -43,6 +43,22 @@ func (j job) measureClusters() (r report.Round, err error) {
 	if err != nil {
 		return r, err
 	}
+	standbys := slices.DeleteFunc(slices.Clone(nodes), func(n *instance) bool { return slices.Contains(holders, n) })
+	observe := j.observeAtOnce
+	if j.Case.Slice > 0 {
+		observe = j.observeInTurns
+	}
+	if r, err = observe(holders, standbys); err != nil {
+		return r, err
+	}
+	if now, err := findHolders(nodes); !slices.Equal(now, holders) {
+		return r, errors.Join(errors.New("an address has moved"), err)
+	}
+	return r, nil
+}
+
+// observeAtOnce returns what the holders and their standbys use while all have their clients.
+func (j job) observeAtOnce(holders, standbys []*instance) (r report.Round, err error) {
 	work := func(d time.Duration) (int, error) { time.Sleep(d); return 0, nil }
 	if !j.Case.Idle {
 		clients, err := load.Connect(j.Case.Shape, remoteClients, listenAddrs(holders))
@@ -51,12 +67,8 @@ func (j job) measureClusters() (r report.Round, err error) {
 		}
 		work = clients.Run
 	}
-	standbys := slices.DeleteFunc(slices.Clone(nodes), func(n *instance) bool { return slices.Contains(holders, n) })
 	if r, err = j.observe(slices.Concat(holders, standbys), work); err != nil {
 		return r, err
-	}
-	if now, err := findHolders(nodes); !slices.Equal(now, holders) {
-		return r, errors.Join(errors.New("an address has moved"), err)
 	}
 	for two := range slices.Chunk(r.Used[len(holders):], clusterSize-1) {
 		r.Standby = append(r.Standby, two[0].Max(two[1]))

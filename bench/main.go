@@ -33,10 +33,10 @@ func main() {
 
 // options are the flags.
 type options struct {
-	bin, baseline, peers string
-	results, page        string
-	reuse                bool
-	cases                []benchmark
+	bin, baseline, peers  string
+	results, page, update string
+	reuse                 bool
+	cases                 []benchmark
 }
 
 func parseOptions(args []string, stderr io.Writer) (o options, err error) {
@@ -51,6 +51,7 @@ func parseOptions(args []string, stderr io.Writer) (o options, err error) {
 	flags.StringVar(&o.peers, "peers", "", "also measure the programs that bench/unpack-peers has put into this `directory`")
 	flags.StringVar(&o.results, "results", "bin/results", "the `directory` in which each case's result is saved")
 	flags.StringVar(&o.page, "page", "", "write the page to this `file`, from all saved results")
+	flags.StringVar(&o.update, "update", "", "replace only the rows of the chosen cases in the page in this `file`, and mark them")
 	flags.BoolVar(&o.reuse, "reuse", false, "measure nothing, and show the saved results")
 	pattern := flags.String("run", ".*", "only the cases whose whole names match this `regexp`: "+strings.Join(names, " "))
 	rounds := flags.Uint("rounds", 0, "the number of rounds, instead of each case's own")
@@ -91,6 +92,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return errors.New("run this as root: it creates network namespaces")
 	}
 	store, began := report.Store(o.results), time.Now()
+	var results []report.Result
 	var failures []error
 	for _, b := range o.cases {
 		if !o.reuse {
@@ -103,6 +105,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 			}
 		}
 		r := store.Load(b.Name)
+		results = append(results, r)
 		fmt.Fprintln(stdout, r)
 		if r.Error != "" {
 			failures = append(failures, fmt.Errorf("%s has no result", b.Name))
@@ -110,6 +113,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 	if o.page != "" {
 		failures = append(failures, report.WritePage(o.page, loadAll(store)))
+	}
+	if o.update != "" {
+		failures = append(failures, report.UpdatePage(o.update, results))
 	}
 	return errors.Join(failures...)
 }

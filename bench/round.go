@@ -169,12 +169,17 @@ func (j job) observe(instances []*instance, work func(time.Duration) (operations
 	if _, err := work(j.Case.WarmUp); err != nil {
 		return r, err
 	}
+	return usageDuring(instances, work, j.Case.Time)
+}
+
+// usageDuring returns what each instance uses while the work runs for d.
+func usageDuring(instances []*instance, work func(time.Duration) (operations int, err error), d time.Duration) (r report.Round, err error) {
 	before, err := readUsage(instances)
 	if err != nil {
 		return r, err
 	}
 	began := time.Now()
-	if r.Operations, err = work(j.Case.Time); err != nil {
+	if r.Operations, err = work(d); err != nil {
 		return r, err
 	}
 	r.Seconds = time.Since(began).Seconds()

@@ -72,6 +72,18 @@ func contenders(bin string) []contender {
 	}
 }
 
+// timings returns the first contender, and the same with the slower values of `timing`.
+func timings(bin string) []contender {
+	all := contenders(bin)[:1]
+	for _, timing := range []string{"vm", "wan"} {
+		c := all[0]
+		c.Name, c.Config, c.window = ours+", "+timing, "`timing "+timing+"`", 3*time.Second
+		c.build = func(l *lab.Lab) (programs, error) { return newPens(l, bin, "timing "+timing) }
+		all = append(all, c)
+	}
+	return all
+}
+
 // missing reports what has to be installed first.
 func (c contender) missing() error {
 	for _, p := range c.Programs {

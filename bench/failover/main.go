@@ -40,6 +40,7 @@ type options struct {
 	faults      *regexp.Regexp
 	contenders  *regexp.Regexp
 	newcomers   time.Duration
+	timings     bool
 	pair        bool
 	connections bool
 }
@@ -55,6 +56,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&contenders, "contenders", "", "only the contenders whose names match the regular expression")
 	flags.DurationVar(&o.newcomers, "newcomers", 0, "instead of faults: for so long replicate 50,000 new clients a second, and measure connections beside")
 	flags.BoolVar(&o.connections, "connections", false, "instead of takeover times: count the open connections that are kept")
+	flags.BoolVar(&o.timings, "timings", false, "instead of the contenders: pen with the timings lan, vm and wan")
 	flags.BoolVar(&o.pair, "pair", false, "let one of two nodes with the fast timing fail")
 	if err := cli.Parse(flags, args); err != nil {
 		return o, err

@@ -82,7 +82,11 @@ func (r *results) measure(ctx context.Context, o options, progress io.Writer) er
 			r.faults = append(r.faults, f)
 		}
 	}
-	for _, c := range contenders(o.bin) {
+	candidates := contenders(o.bin)
+	if o.timings {
+		candidates = timings(o.bin)
+	}
+	for _, c := range candidates {
 		if !o.contenders.MatchString(c.Name) {
 			continue
 		}

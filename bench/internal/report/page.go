@@ -28,21 +28,26 @@ func WritePage(file string, results []Result) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	data := struct {
-		page
-		ShortFaults string
-	}{results, section(string(old), "Short faults")}
-	var text strings.Builder
-	if err := pageTemplate.Execute(&text, data); err != nil {
+	text, err := render(results, section(string(old), "Short faults"))
+	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(file, []byte(wrap(text.String())), 0o644); err != nil {
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		return err
 	}
-	if strings.Contains(text.String(), missing) {
+	if strings.Contains(text, missing) {
 		return fmt.Errorf("%s lacks figures; they are marked %s", file, missing)
 	}
 	return nil
+}
+
+func render(p page, shortFaults string) (string, error) {
+	var text strings.Builder
+	err := pageTemplate.Execute(&text, struct {
+		page
+		ShortFaults string
+	}{p, shortFaults})
+	return wrap(text.String()), err
 }
 
 // section returns a page's section with its heading, or nothing.
@@ -119,6 +124,23 @@ func (p page) Proxy(name string) string {
 		r.Contenders[cheapest].label(), r.otherPeer(), r.ratioTo(Baseline), r.ratioTo(Control))
 }
 
+// Site returns the cells of a case with one kind of peer: the ratios to its newest release and to the
+// stable one, to the baseline and to the control.
+func (p page) Site(name string) string {
+	r := p.Case(name).cpu()
+	if r.Error != "" {
+		return missing + noCells(4)
+	}
+	cell := func(contenders []int) string {
+		if len(contenders) == 0 {
+			return "-"
+		}
+		return r.ratio(contenders[0]).String()
+	}
+	peers := r.with(Peer) // the stable release comes first
+	return fmt.Sprintf("%.0f | %s | %s | %s | %v", r.value(0), cell(peers[1:]), cell(peers), cell(r.with(Baseline)), r.control())
+}
+
 // otherPeer returns the ratio to the cheapest peer that is not of the very cheapest one's kind.
 func (c comparison) otherPeer() string {
 	text, highest := "-", 0.0
@@ -167,6 +189,18 @@ func (p page) Cluster(name, figure string) string {
 		}[figure], missing)
 	}
 	return strings.Join([]string{cell(0), cell(r.cheapestPeer()), cell(r.with(Baseline)...), cell(r.with(Control)...)}, " | ")
+}
+
+// Idle returns the share of a core that pen's holder takes, and a standby's.
+func (p page) Idle(name string) string {
+	own, _, _ := strings.Cut(p.Cluster(name, "cpu"), " | ")
+	return own
+}
+
+// PowerCut returns a contender's median takeover time after a power cut, and the longest.
+func (p page) PowerCut(name, contender string) string {
+	gaps := p.Case(name).Markdown
+	return fmt.Sprintf("%s (%s)", gaps.Cell("median", "power lost", contender), gaps.Cell("max", "power lost", contender))
 }
 
 // ToBaseline returns the geometric mean of some cases' ratios to the older pen.

@@ -1,0 +1,56 @@
+package report
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestUpdateReplacesOnlyTheMeasuredRows(t *testing.T) {
+	file, peers := filepath.Join(t.TempDir(), "page"), [2]float64{4, 2}
+	_ = WritePage(file, []Result{resultOf("trip", peers), resultOf("trip-own", peers)}) // the other rows have failed
+	update := func(day int, name string, wants ...string) string {
+		t.Helper()
+		r := resultOf(name, [2]float64{8, 5})
+		r.Run = time.Date(2030, 1, day, 0, 0, 0, 0, time.UTC)
+		if err := UpdatePage(file, []Result{r, {Case: "trip", Error: "lost"}}); err != nil {
+			t.Fatal(err)
+		}
+		text, _ := os.ReadFile(file)
+		for _, want := range append(wants, "| TCP round trip | 20 | 0.50 ") {
+			if !strings.Contains(string(text), want) {
+				t.Errorf("no %q in:\n%s", want, text)
+			}
+		}
+		return string(text)
+	}
+	update(2, "trip-own", "| TCP round trip (run 2) | 20 | 0.20 ", `Rows marked "run 2" were measured on 2030-01-02`)
+	update(3, "site", "| a whole site (run 3) | 20 | 0.20 | 0.12 | - | 1.00 |", `"run 2" were`, `"run 3" were measured on 2030-01-03`)
+	if text := update(4, "trip-own", "| TCP round trip (run 4) | 20 |", `"run 3" were`, `"run 4" were`); strings.Contains(text, "run 2") {
+		t.Errorf("a run without rows is still named:\n%s", text)
+	}
+	if err := UpdatePage(file, []Result{{Case: "dns", Error: "lost"}}); err == nil {
+		t.Error("got no error for a failed case")
+	}
+}
+
+// UpdatePage finds a row by its place, so the page must have the tables of the template.
+func TestThePublishedPageHasTheRowsOfTheTemplate(t *testing.T) {
+	published, err := os.ReadFile("../../../docs/benchmarks.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	has := map[rowKey]bool{}
+	eachLine(string(published), func(_ string, key rowKey, isRow bool) { has[key] = has[key] || isRow })
+	blank, err := render(page{{}}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	eachLine(blank, func(line string, key rowKey, isRow bool) {
+		if isRow && !has[key] && !strings.Contains(key.title, missing) {
+			t.Errorf("the page lacks %q below %q", line, key.heading)
+		}
+	})
+}
