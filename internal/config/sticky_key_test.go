@@ -47,3 +47,23 @@ func TestBadStickyKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestFollowWarnsOfAnotherKey(t *testing.T) {
+	for modes, warns := range map[[2]string]bool{
+		{"query a", "query a"}: false, {"header A", "header a"}: false, {"address", "address"}: false,
+		{"query a", "query A"}: true, {"query a", "header a"}: true, {"query a", "address"}: true, {"address", "query a"}: true,
+	} {
+		const server = "\nhttp\nserver a 10.0.1.1:80\n"
+		all, _ := findingsOf(t, Checker{}, "listen 80\nfollow b\nsticky "+modes[0]+server+"service b\nlisten 81\nsticky "+modes[1]+server)
+		if got := strings.Join(all, "\n"); strings.Contains(got, "has no effect on requests with a key") != warns {
+			t.Errorf("%q: got %q", modes, got)
+		}
+	}
+}
+
+func TestAKeyNeedsHTTP(t *testing.T) {
+	all, _ := findingsOf(t, Checker{}, "listen 80\nsticky query a\nserver a 10.0.1.1:80\n")
+	if got := strings.Join(all, "\n"); !strings.Contains(got, "sticky has no effect without http") {
+		t.Errorf("got %q, want a warning", got)
+	}
+}

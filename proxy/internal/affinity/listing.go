@@ -21,7 +21,8 @@ type Client struct {
 }
 
 // All returns the known clients: first those of the table in slot order, then those without a slot
-// yet (Slot is -1) in order of last use. Only the overlay is copied.
+// yet (Slot is -1) in order of last use. Only the overlay is copied. It omits keys, which a reader of
+// a report would take for addresses.
 func (at *Table) All(now state.Time) iter.Seq[Client] {
 	return func(yield func(Client) bool) {
 		recent, order := at.snapshot()
@@ -33,7 +34,7 @@ func (at *Table) All(now state.Time) iter.Seq[Client] {
 				c.Server, c.Used = r.server, r.used
 				delete(recent, e.Client)
 			}
-			if expired(c.Used, now, tracking) {
+			if expired(c.Used, now, tracking) || state.IsKey(e.Client) {
 				continue
 			}
 			var t clientCounters
@@ -47,7 +48,7 @@ func (at *Table) All(now state.Time) iter.Seq[Client] {
 		}
 		for _, client := range order {
 			r, ok := recent[client]
-			if !ok || expired(r.used, now, tracking) {
+			if !ok || expired(r.used, now, tracking) || state.IsKey(client) {
 				continue
 			}
 			c := Client{Slot: -1, Client: client, Server: r.server, Used: r.used}
