@@ -92,6 +92,7 @@ func TestNoOlderVersionOfARenewedFileReturns(t *testing.T) {
 		"health redis / health_password_file f":         oneOf("a", "b", "c"),
 		"ssl_certificate f / ssl_key k":                 onlyCertificate,
 		"ssl_certificate f / ssl_key k / ssl_ca_file f": onlyCertificate,
+		"ssl_certificate a.pem / ssl_ca_file f":         func(w *world, _ int) string { return newKeyPair(w.t, time.Hour, "ca").both() },
 	} {
 		withThreeVersions(t, "f", lines, version, func(w *world, versions []string) {
 			w.put("f", versions[1])
@@ -99,4 +100,13 @@ func TestNoOlderVersionOfARenewedFileReturns(t *testing.T) {
 			w.wantNotIn(w.onSocket("diff", noUpload), "warning")
 		})
 	}
+}
+
+func TestACAFileWithRevocationListsIsNotEditable(t *testing.T) {
+	const lines = "ssl_certificate a.pem / ssl_client_certificate require / ssl_ca_file f / ssl_crl_file f"
+	ca := rig.NewAuthority(t, "a")
+	withThreeVersions(t, "f", lines, oneOf(ca.PEM()+ca.CRL("", 1), ca.PEM()+ca.CRL("", 2), ca.PEM()+ca.CRL("", 3)), func(w *world, _ []string) {
+		w.revises("apply -", w.site(baseSite, lines), "no difference", "hint: f keeps the newer revocation list")
+		w.wantNotIn(w.onSocket("diff", noUpload), "warning")
+	})
 }
