@@ -111,9 +111,19 @@ func TestGuideToSingleSignOn(t *testing.T) {
 	}
 	needPrograms(t, "nginx")
 	o := gettingStarted(t)
-	curl := append(o.withCertificate(), "-w", "status %{http_code}", "-H", "X-Auth-Request-Email: root", "https://www.example.com/")
+	curl := append(o.withCertificate(), "-w", "status %{http_code}")
+	for _, name := range []string{"Email", "User", "Groups", "Preferred-Username"} {
+		curl = append(curl, "-H", "X-Auth-Request-"+name+": root")
+	}
+	gets := func(args, want string) {
+		t.Helper()
+		o.clientGets(slices.Concat(curl, strings.Fields(args)), want)
+	}
 	o.startWebServers(`
-	server { listen 10.0.1.1:8080; return 200 "$request_uri for $http_x_auth_request_email of $http_x_auth_request_groups."; }
+	server {
+		listen 10.0.1.1:8080;
+		return 200 "$request_uri for $http_x_auth_request_email of $http_x_auth_request_groups ($http_x_auth_request_user, $http_x_auth_request_preferred_username).";
+	}
 	server {
 		listen 10.0.1.1:8081;
 		location /authorize { return 302 https://www.example.com/oauth2/callback?code=1&state=$arg_state; }
@@ -121,17 +131,23 @@ func TestGuideToSingleSignOn(t *testing.T) {
 		location /user { return 200 '{"email": "ann@example.com", "groups": ["staff"]}'; }
 	}`)
 	gateway := o.startServer("oauth2-proxy", "--config", rig.WriteFile(t, o.Dir, "sso.cfg", guideBlock(t, "protecting.md", "Single sign-on", "toml")+providerSettings))
-	o.applyExample(guideBlock(t, "protecting.md", "Single sign-on", "pen") + "service provider\nlisten 81\nserver a 10.0.1.1:8081\n")
+	// The second site is a copy of the first, but lacks the route for /oauth2.
+	site := guideBlock(t, "protecting.md", "Single sign-on", "pen")
+	shop := "service shop\n" + first(t, "(?s)service app\n(.*?\n)\n", []byte(site))
+	o.applyExample(strings.Replace(site, "route ", "route shop.example.com shop\nroute ", 1) + shop + "service provider\nlisten 81\nserver a 10.0.1.1:8081\n")
+	const signedIn = " for ann@example.com of staff (, )."
 	o.aroundTakeover(func() {
-		o.clientGets(curl, "status 302")
+		gets("https://www.example.com/", "status 302")
+		gets("-H Host:shop.example.com https://www.example.com/oauth2/?page=orders", "status 302")
+		gets("--location --cookie /dev/null https://www.example.com/forged", "/forged"+signedIn)
 		o.clientGets([]string{
 			"env", "HOME=" + o.Dir, // it writes there despite its own directory
 			"chromium", "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking", "--no-proxy-server", "--ignore-certificate-errors",
 			"--host-resolver-rules=MAP * 10.0.0.10", "--user-data-dir=" + o.Dir + "/browser", "--dump-dom", "https://www.example.com/report?a=1",
-		}, "/report?a=1 for ann@example.com of staff.")
+		}, "/report?a=1"+signedIn)
 	})
 	gateway.Kill()
-	o.clientGets(curl, "status 503")
+	gets("https://www.example.com/", "status 503")
 }
 
 // oauth2-proxy hands the visitor's page to the provider in the parameter state, and returns there.
