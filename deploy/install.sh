@@ -35,6 +35,7 @@ put 755 deploy/routing/bgp-session share/pen/routing/bgp-session
 # Not under doc, which some systems leave out: systemd reads the first two, and pen runs the others.
 put 644 deploy/survive.conf share/pen/survive.conf
 put 644 deploy/run-as.conf share/pen/run-as.conf
+for part in filter.d action.d; do put 644 deploy/fail2ban/$part/pen.conf share/pen/fail2ban/$part/pen.conf; done
 for program in hetzner aws; do
 	put 755 "deploy/cloud/$program" "share/pen/cloud/$program"
 	put 644 "deploy/cloud/$program.env" "share/pen/cloud/$program.env"

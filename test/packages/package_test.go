@@ -89,7 +89,7 @@ func TestContents(t *testing.T) {
 		"usr/bin/pen", "usr/bin/penctl", "usr/bin/penlog", "usr/bin/penlogd", "usr/bin/mergelogs",
 		"usr/lib/systemd/system/pen.service", "usr/lib/systemd/system/pen@.service", "usr/lib/sysusers.d/pen.conf", "etc/logrotate.d/pen",
 		"usr/share/man/man1/pen.1.gz", "usr/share/man/man5/pen.conf.5.gz", "usr/share/doc/pen/copyright",
-		"usr/share/pen/routing/bgp-session",
+		"usr/share/pen/routing/bgp-session", "usr/share/pen/fail2ban/filter.d/pen.conf", "usr/share/pen/fail2ban/action.d/pen.conf",
 		"usr/share/pen/survive.conf", "usr/share/pen/cloud/hetzner", "usr/share/pen/cloud/hetzner.env", "usr/share/pen/cloud/aws", "usr/share/pen/cloud/aws.env",
 		"usr/share/doc/pen/examples/three.conf", "usr/share/doc/pen/examples/alerts.yml", "usr/share/bash-completion/completions/penctl",
 	} {

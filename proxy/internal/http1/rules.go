@@ -21,6 +21,7 @@ type ruleList struct {
 	edits    []valueEdit
 	lengths  uint64 // has a bit for each name's length, modulo 64, which rules out most fields at once
 	usesHost bool
+	usesID   bool
 	hasOwn   bool // it has more than reserved names
 }
 
@@ -54,6 +55,7 @@ func NewRules(all state.HeaderRules, reserved ...string) *Rules {
 		list.rules = append(list.rules, rule{name: one.Name, drops: one.Action != state.HeaderAdd, value: value})
 		for _, part := range value {
 			list.usesHost = list.usesHost || part.Variable == state.VarHost
+			list.usesID = list.usesID || part.Variable == state.VarRequestID
 		}
 	}
 	return r
@@ -80,6 +82,7 @@ type ruleChain struct {
 
 func (c ruleChain) isEmpty() bool  { return c.entry.lengths|c.routed.lengths == 0 }
 func (c ruleChain) usesHost() bool { return c.entry.usesHost || c.routed.usesHost }
+func (c ruleChain) usesID() bool   { return c.entry.usesID || c.routed.usesID }
 
 // find reports whether a rule is about the field, and whether one drops it.
 func (c ruleChain) find(name []byte) (ruled, dropped bool) {
@@ -178,6 +181,7 @@ type variables struct {
 	host        string
 	subject     string
 	certificate *x509.Certificate
+	id          *RequestID
 }
 
 func (v *variables) appendTo(out []byte, which state.Variable) []byte {
@@ -192,6 +196,8 @@ func (v *variables) appendTo(out []byte, which state.Variable) []byte {
 		return append(out, "http"...)
 	case which == state.VarPort && v.port != 0:
 		return strconv.AppendUint(out, uint64(v.port), 10)
+	case which == state.VarRequestID:
+		return v.id.AppendTo(out)
 	case which == state.VarCertSubject:
 		return appendSubject(out, v.subject)
 	case which == state.VarCertDN && v.certificate != nil:
