@@ -4,6 +4,7 @@ import (
 	"sync"
 	"unsafe"
 
+	"pen/internal/base/spool"
 	"pen/proxy"
 )
 
@@ -26,6 +27,12 @@ func (a *accessFormat) appendHTTP(b []byte, r *proxy.HTTPRecord) []byte {
 	w := a.begin(b, r.Began, r.Service)
 	w.text("protocol", "http")
 	w.client(r.Client)
+	switch r.WrongPassword { // before all texts of the client, so that a filter need not skip any
+	case proxy.ClientGuessed:
+		w.text("wrong_password", "client")
+	case proxy.GuessedViaProxy:
+		w.text("wrong_password", "proxy")
+	}
 	w.server(r.Server)
 	if r.Version != "" {
 		w.text("version", r.Version)
@@ -44,6 +51,13 @@ func (a *accessFormat) appendHTTP(b []byte, r *proxy.HTTPRecord) []byte {
 	w.seconds("total", max(r.Total, 1))
 	w.number("received", uint64(r.Received))
 	w.number("sent", uint64(r.Sent))
+	if r.ID != [len(r.ID)]byte{} {
+		w.key("request_id")
+		w.quoted(r.ID.AppendTo)
+	}
+	end := len(b) + spool.MaxLine - len("}\n")
+	w.clientTextUpTo(end, "user_agent", r.UserAgent)
+	w.clientTextUpTo(end, "referrer", r.Referrer)
 	return w.close()
 }
 
@@ -51,5 +65,16 @@ func (a *accessFormat) appendHTTP(b []byte, r *proxy.HTTPRecord) []byte {
 func (w *fields) clientText(name string, b []byte) {
 	if len(b) > 0 {
 		w.text(name, unsafe.String(&b[0], len(b)))
+	}
+}
+
+// clientTextUpTo is clientText, but shortens the text until the buffer has at most end bytes. A line
+// that is too long would be dropped.
+func (w *fields) clientTextUpTo(end int, name string, b []byte) {
+	for before := len(w.b); len(b) > 0; b = b[:len(b)/2] {
+		if w.clientText(name, b); len(w.b) <= end {
+			return
+		}
+		w.b = w.b[:before]
 	}
 }

@@ -29,7 +29,11 @@ func TestHTTPLine(t *testing.T) {
 	malformed := &proxy.HTTPRecord{Service: "web", Server: proxy.ServerID{Index: state.None}, Status: 400, Cause: proxy.BadRequest, Began: forged.Began}
 	const begin = "time=2026-03-01T10:15:04.123456Z service=web protocol=http "
 	const who, end = "client=[fd00::7]:51234 server=1 server_name=b backend=10.0.1.1:80 version=2 method=GET ", " status=200 end=answered first=0.004210 total=1.000000 received=3 sent=5120\n"
+	further := httpRecord()
+	further.WrongPassword, further.ID[15], further.UserAgent, further.Referrer = proxy.ClientGuessed, 0xab, []byte("a b"), []byte("/c")
 	for want, r := range map[string]*proxy.HTTPRecord{
+		strings.Replace(who, " ", " wrong_password=client ", 1) + "host=shop.example path=/cart" + strings.TrimSuffix(end, "\n") +
+			` request_id=000000000000000000000000000000ab user_agent="a b" referrer=/c` + "\n": further,
 		who + "host=shop.example path=/cart" + end:                                  httpRecord(),
 		who + `host="a status=500" path="/\"\t\xff"` + end:                          forged,
 		"client=unix status=400 end=bad_request total=0.000000 received=0 sent=0\n": malformed,
@@ -40,15 +44,16 @@ func TestHTTPLine(t *testing.T) {
 	}
 }
 
-// No host or path can add a line, or make one too long to be written.
+// No text of a client can add a line, or make one too long to be written.
 func FuzzHTTPLine(f *testing.F) {
 	f.Add([]byte("shop.example"), []byte("/a\nb \"c\" \\ \x00\u2028\u009b\u202e\U000e0001"))
 	f.Add(bytes.Repeat([]byte{0xff}, 255), bytes.Repeat([]byte{0xff}, 300))
 	f.Fuzz(func(t *testing.T, host, path []byte) {
 		r := httpRecord()
 		r.Service, r.Method, r.Host, r.Path = strings.Repeat("s", 64), bytes.Repeat([]byte("M"), 32), host[:min(len(host), 255)], path[:min(len(path), 300)]
+		r.ID[0], r.WrongPassword, r.UserAgent, r.Referrer = 1, proxy.ClientGuessed, r.Path, r.Host
 		for _, asJSON := range []bool{false, true} {
-			var form accessFormat
+			form := accessFormat{node: strings.Repeat("n", 64)}
 			form.json.Store(asJSON)
 			line := form.appendHTTP(nil, r)
 			if len(line) > spool.MaxLine || bytes.IndexByte(line, '\n') != len(line)-1 || !utf8.Valid(line) {
@@ -69,6 +74,7 @@ func TestHTTPLineAllocatesNothing(t *testing.T) {
 	var form accessFormat
 	r, room := httpRecord(), make([]byte, 0, accessLineSize)
 	r.Path = bytes.Repeat([]byte("/long"), 50)
+	r.ID[0], r.UserAgent = 1, []byte("a b")
 	if n := testing.AllocsPerRun(100, func() { form.appendHTTP(room, r) }); n != 0 {
 		t.Errorf("%v allocations a line", n)
 	}
