@@ -35,7 +35,7 @@ type database struct {
 	outedBy *process
 	outed   bool // every node can know that
 
-	rivalled bool // it was the true one beside a stale one that no node knew of, and may wait for `admit`
+	rivalled bool // it was the true one beside a stale one that no node knew of, and may need `admit`
 }
 
 // A pooled connection writes whenever its packets would reach its node, so no other node resets it.
@@ -119,7 +119,8 @@ func (s *site) primaryThrough(m *machine) *database {
 func (d *database) isOutFor(m *machine) bool { return d.stale && (d.outed || d.outedBy == m.process) }
 
 // wrongPrimary demands that new clients get the true primary, or nobody. Beside a stale one of which the
-// node cannot know, either may be the right one.
+// node cannot know, either may be the right one. If the true one is locked out after that, the operator
+// admits it, and it is judged again.
 func (s *site) wrongPrimary() string {
 	for _, m := range s.servingNodes() {
 		if !s.is("database") || slices.ContainsFunc(s.databases[:], func(d database) bool { return d.stale && !d.isOutFor(m) && !d.away }) {
@@ -127,7 +128,10 @@ func (s *site) wrongPrimary() string {
 			continue
 		}
 		got, want := s.primaryThrough(m), &s.databases[s.primary]
-		if got != want && (got != nil || !want.away && want.maintenance == no && !want.rivalled) {
+		if got != want && (got != nil || !want.away && want.maintenance == no) {
+			if got == nil && want.rivalled {
+				m.tellDatabase(s.primary, "admit")
+			}
 			return fmt.Sprintf("%s sends clients of the primary %s to %s", m, databaseAddr(s.primary), s.nameOf(got))
 		}
 	}
