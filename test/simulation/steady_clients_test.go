@@ -60,7 +60,7 @@ func (c *steadyClient) visit() {
 	if len(nodes) == 0 {
 		return
 	}
-	m := nodes[int(c.addr.As4()[3])%len(nodes)]
+	m := c.nodeAmong(nodes)
 	p, known := m.process, c.mustBeKnownTo(m) && !c.contested
 	twoServe := s.is("anycast") || time.Since(s.splitAt) < reunion
 	c.contested = twoServe && !known && c.server.IsValid() && c.replicated.Before(c.visited)
@@ -69,9 +69,11 @@ func (c *steadyClient) visit() {
 		if !known { // the node may have chosen another server
 			c.forget()
 		}
-		if !m.reachesServers() { // its attempts may put any client's server on the blacklist
+		if !m.reachesServers() { // its attempts may put the server of any of its clients on the blacklist
 			for _, o := range s.steadyClients {
-				o.forget()
+				if o.nodeAmong(nodes) == m {
+					o.forget()
+				}
 			}
 		}
 		return
@@ -83,6 +85,11 @@ func (c *steadyClient) visit() {
 		c.forget()
 	}
 	c.server, c.visited, c.knownTo = got.reply, time.Now(), m
+}
+
+// nodeAmong returns the node to which the router sends c.
+func (c *steadyClient) nodeAmong(serving []*machine) *machine {
+	return serving[int(c.addr.As4()[3])%len(serving)]
 }
 
 func (c *steadyClient) forget() { c.knownTo, c.replicated = nil, time.Time{} }
