@@ -27,6 +27,7 @@ var (
 // fixedSeeds run with the other tests. Each comment says what the seed finds in an earlier release.
 // The longest comes first.
 var fixedSeeds = []uint64{
+	343, // nothing: an outage of all servers outlasts on_down_after, and must reset no connection
 	// In 1.5.0:
 	573, // the clients of a server on a pair's dead standby hang for good
 	492, // a holder that was cut off delivers old writes, also after close and wait

@@ -135,6 +135,7 @@ func newPlan(seed uint64) *plan {
 		p.drawFault(r, first.to+pick(r, 3*time.Second, 6*time.Second))
 	}
 	p.vary(rand.New(rand.NewPCG(seed, 4)))
+	p.prolong(rand.New(rand.NewPCG(seed, 5)))
 	p.end = p.faults[len(p.faults)-1].to + aftermath
 	p.addSessions()
 	p.addSlowUsers(r)
@@ -198,6 +199,13 @@ func (p *plan) vary(r *rand.Rand) {
 		f.part, f.manner = oneServer, pick(r, silent, unplugged)
 	} else {
 		f.part, f.manner = pick(r, holder, standby), pick(r, off, off, severed, frozen)
+	}
+}
+
+// prolong lets some outages of all servers outlast the 30 seconds of on_down_after.
+func (p *plan) prolong(r *rand.Rand) {
+	if f := &p.faults[len(p.faults)-1]; f.part == allServers && r.IntN(4) == 0 {
+		f.to = f.from + 35*time.Second
 	}
 }
 
