@@ -52,7 +52,7 @@ type AccessRecord struct {
 	Received uint64 // bytes from the client
 	Sent     uint64 // bytes to the client
 
-	TLS *TLSInfo // nil for plaintext or an incomplete handshake
+	TLS TLSInfo // zero for plaintext or an incomplete handshake
 }
 
 // TLSInfo is the result of a client's TLS handshake.
@@ -65,8 +65,8 @@ type TLSInfo struct {
 }
 
 // tlsInfoOf returns what is known of a connection's TLS.
-func tlsInfoOf(s tls.ConnectionState) *TLSInfo {
-	return &TLSInfo{Version: s.Version, Suite: s.CipherSuite, Name: s.ServerName, Protocol: s.NegotiatedProtocol, Resumed: s.DidResume}
+func tlsInfoOf(s tls.ConnectionState) TLSInfo {
+	return TLSInfo{Version: s.Version, Suite: s.CipherSuite, Name: s.ServerName, Protocol: s.NegotiatedProtocol, Resumed: s.DidResume}
 }
 
 // Cause is why a connection or a flow ended. See conn.cause.

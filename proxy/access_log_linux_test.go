@@ -85,7 +85,7 @@ func TestAccessRecordsShowHowConnectionsEnded(t *testing.T) {
 	c.Close()
 	v := records.ends(ClientClosed)
 	if v.Received != 5 || v.Sent != 5 || v.Server != 0 || v.Remembered || v.Failovers != 0 || v.Service == "" ||
-		v.Client.Port() == 0 || !v.Client.Addr().IsLoopback() || v.Backend.Port() == 0 || v.TLS != nil {
+		v.Client.Port() == 0 || !v.Client.Addr().IsLoopback() || v.Backend.Port() == 0 || v.TLS != (TLSInfo{}) {
 		t.Errorf("got %+v", v)
 	}
 	if v.Began.Before(start.Add(-time.Second)) || v.Connect <= 0 || v.First < v.Connect || v.Total < v.First || v.Total > time.Since(start)+time.Second {
@@ -199,12 +199,12 @@ func TestAccessRecordsShowTLS(t *testing.T) {
 	c.Read(make([]byte, 10))
 	c.Close()
 	v := w.ends(ClientClosed)
-	if v.TLS == nil || v.TLS.Version != tls.VersionTLS13 || v.TLS.Name != "localhost" || v.Received != 6 {
+	if v.TLS.Version != tls.VersionTLS13 || v.TLS.Name != "localhost" || v.Received != 6 {
 		t.Errorf("got %+v, TLS %+v", v, v.TLS)
 	}
 	plain := s.dial()
 	io.WriteString(plain, "GET / HTTP/1.0\r\n\r\n")
-	if v := w.ends(HandshakeFailed); v.TLS != nil || v.Server != state.None {
+	if v := w.ends(HandshakeFailed); v.TLS != (TLSInfo{}) || v.Server != state.None {
 		t.Errorf("got %+v", v)
 	}
 	w.mu.Lock()

@@ -20,13 +20,12 @@ type accessFormat struct {
 	json atomic.Bool
 }
 
-// accessLineSize is what a line mostly needs.
-const accessLineSize = 768
-
 // writeAccess writes the line for one connection or flow.
 func (c *Clients) writeAccess(v *proxy.AccessRecord) {
-	var room [accessLineSize]byte
-	c.access.put(c.format.append(room[:0], v))
+	line := lineBatches.Get().(*[]byte)
+	*line = c.format.append((*line)[:0], v)
+	c.access.put(*line)
+	lineBatches.Put(line)
 }
 
 // begin appends the fields with which every line starts.
@@ -66,9 +65,7 @@ func (a *accessFormat) append(b []byte, v *proxy.AccessRecord) []byte {
 	w.seconds("total", max(v.Total, 1))
 	w.number("received", v.Received)
 	w.number("sent", v.Sent)
-	if v.TLS != nil {
-		w.tls(v.TLS)
-	}
+	w.tls(&v.TLS)
 	return w.close()
 }
 
@@ -213,10 +210,10 @@ func (w *fields) server(v proxy.ServerID) {
 
 func (w *fields) tls(s *proxy.TLSInfo) {
 	if s.Version == 0 {
-		return // the handshake did not come that far
+		return // plaintext, or the handshake did not come that far
 	}
 	w.text("tls", tls.VersionName(s.Version))
-	w.text("tls_cipher", tls.CipherSuiteName(s.Suite))
+	w.text("tls_cipher", suiteName(s.Suite))
 	if s.Name != "" {
 		w.text("tls_name", s.Name)
 	}
@@ -225,6 +222,18 @@ func (w *fields) tls(s *proxy.TLSInfo) {
 	}
 	w.key("tls_resumed")
 	w.b = strconv.AppendBool(w.b, s.Resumed)
+}
+
+var usualSuites = tls.CipherSuites()
+
+// suiteName is tls.CipherSuiteName, which allocates the list of all suites at each call.
+func suiteName(id uint16) string {
+	for _, suite := range usualSuites {
+		if suite.ID == id {
+			return suite.Name
+		}
+	}
+	return tls.CipherSuiteName(id)
 }
 
 // appendJSON appends a text as JSON wants it, on one line whatever is in it.

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"pen/internal/base/spool"
 	"pen/proxy"
 	"pen/state"
+	"pen/test/tier"
 )
 
 func visit() proxy.AccessRecord {
@@ -32,7 +34,7 @@ func TestAccessLine(t *testing.T) {
 	named.Name = "web1"
 	secure := visit()
 	secure.Server, secure.Path, secure.Remembered, secure.Protocol = state.Emergency, "/run/my app", false, state.TCP
-	secure.TLS = &proxy.TLSInfo{Version: tls.VersionTLS13, Suite: tls.TLS_AES_128_GCM_SHA256, Name: "shop.example", Protocol: "h2", Resumed: true}
+	secure.TLS = proxy.TLSInfo{Version: tls.VersionTLS13, Suite: tls.TLS_AES_128_GCM_SHA256, Name: "shop.example", Protocol: "h2", Resumed: true}
 	for _, c := range []struct {
 		name string
 		v    proxy.AccessRecord
@@ -86,7 +88,7 @@ func FuzzAccessLine(f *testing.F) {
 	f.Add("a\nb \"c\" \\ \xff\x00\u2028", strings.Repeat("é", 200))
 	f.Fuzz(func(t *testing.T, name, alpn string) {
 		v := visit()
-		v.TLS = &proxy.TLSInfo{Version: tls.VersionTLS12, Name: name, Protocol: alpn}
+		v.TLS = proxy.TLSInfo{Version: tls.VersionTLS12, Name: name, Protocol: alpn}
 		for _, asJSON := range []bool{false, true} {
 			var form accessFormat
 			form.json.Store(asJSON)
@@ -108,10 +110,22 @@ func TestAccessLineAllocatesNothing(t *testing.T) {
 	c := NewClients(nil, nil, nil)
 	c.access.spool.Store(spool.New(spool.Stream(&bytes.Buffer{}), &c.access.counts, nil))
 	v := visit()
-	if n := testing.AllocsPerRun(1000, func() { c.writeAccess(&v) }); n > 1 { // the queue grows
+	v.TLS = proxy.TLSInfo{Version: tls.VersionTLS13, Suite: tls.TLS_AES_128_GCM_SHA256, Name: "shop.example"}
+	if n := tier.AllocsPerRun(t, 1000, func() { c.writeAccess(&v) }); n > 0 { // the queue's growth is rounded off
 		t.Errorf("%v allocations a line", n)
 	}
 }
+
+func TestEverySuiteHasTheNameThatGoGivesIt(t *testing.T) {
+	for _, suite := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites(), []*tls.CipherSuite{{ID: 0xfafa}}) {
+		if got, want := suiteName(suite.ID), tls.CipherSuiteName(suite.ID); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+// accessLineSize is what a line mostly needs.
+const accessLineSize = 768
 
 func BenchmarkAccessLine(b *testing.B) {
 	var form accessFormat
