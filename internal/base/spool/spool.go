@@ -30,6 +30,9 @@ const (
 	// writes a second, and Put rarely has to wake the writer.
 	batchDelay = 20 * time.Millisecond
 
+	// After a batch of busyBatch bytes more lines are likely, so the writer does not wait to be woken.
+	busyBatch = 1 << 10
+
 	// keepBuffer is the largest buffer that is reused.
 	keepBuffer = 1 << 20
 
@@ -159,11 +162,13 @@ func (s *Spool) Run(before *Spool, patience time.Duration) {
 	var taken [lanes]laneContent
 	var broken, over bool
 	for !over {
-		select {
-		case <-s.wakeup:
-			s.pause()
-		case <-s.closing:
+		if len(lines) < busyBatch {
+			select {
+			case <-s.wakeup:
+			case <-s.closing:
+			}
 		}
+		s.pause()
 		var size int
 		size, over = s.swap(&taken)
 		lines = merge(lines, size, taken[:])
