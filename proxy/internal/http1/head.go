@@ -6,7 +6,11 @@
 // nothing, so an event loop can use it.
 package http1
 
-import "bytes"
+import (
+	"bytes"
+	"encoding/binary"
+	"math/bits"
+)
 
 // MaxHeadSize bounds a head, and what follows the last chunk of a body.
 const MaxHeadSize = 64 << 10
@@ -21,8 +25,11 @@ type headScan struct {
 // is a fault at once, so that the caller does not wait for the end of something that is not HTTP.
 func (s *headScan) find(b []byte) (int, Fault) {
 	for ; s.at < len(b); s.at++ {
+		if s.at += textLength(b[s.at:]); s.at == len(b) {
+			break
+		}
 		switch c := b[s.at]; {
-		case c >= ' ' && c != 0x7f || c == '\t':
+		case c == '\t':
 		case c == '\n':
 			return 0, FaultLineEnd
 		case c != '\r':
@@ -44,6 +51,23 @@ func (s *headScan) find(b []byte) (int, Fault) {
 		return 0, FaultLarge
 	}
 	return 0, FaultNone
+}
+
+// textLength returns how many bytes precede the first control character in b. It tests eight at a
+// time: a subtraction sets the high bit of the first byte that is less than what is subtracted.
+func textLength(b []byte) (n int) {
+	const ones, highBits = 0x0101010101010101, 0x8080808080808080
+	for ; n+8 <= len(b); n += 8 {
+		word := binary.LittleEndian.Uint64(b[n:])
+		belowSpace, del := word-' '*ones, (word^0x7f*ones)-ones
+		if controls := (belowSpace | del) &^ word & highBits; controls != 0 {
+			return n + bits.TrailingZeros64(controls)/8
+		}
+	}
+	for n < len(b) && b[n] >= ' ' && b[n] != 0x7f {
+		n++
+	}
+	return n
 }
 
 // Request is what a request's head says about what follows it.
@@ -75,7 +99,7 @@ const (
 // rewrite validates a request head that headScan has found, and appends to out the version that is
 // forwarded to the server.
 func (h *Rewriter) rewrite(out, head []byte) ([]byte, Request, Fault) {
-	line, rest, _ := bytes.Cut(head, crlf)
+	line, rest := cutScannedLine(head)
 	r := Request{length: noLength}
 	target, fault := r.requestLine(line)
 	if fault != FaultNone {
@@ -84,7 +108,7 @@ func (h *Rewriter) rewrite(out, head []byte) ([]byte, Request, Fault) {
 	out = append(append(out, line...), crlf...)
 	var seen seenFields
 	for fields := rest; ; {
-		line, fields, _ = bytes.Cut(fields, crlf)
+		line, fields = cutScannedLine(fields)
 		if len(line) == 0 {
 			break
 		}
@@ -106,6 +130,12 @@ func (h *Rewriter) rewrite(out, head []byte) ([]byte, Request, Fault) {
 		h.identify(rest)
 	}
 	return append(h.appendForwarded(out, rest, &seen), crlf...), r, FaultNone
+}
+
+// cutScannedLine cuts off a line and its CRLF. In what headScan has found, each CR begins one.
+func cutScannedLine(b []byte) (line, rest []byte) {
+	end := bytes.IndexByte(b, '\r')
+	return b[:end], b[end+len(crlf):]
 }
 
 var crlf = []byte("\r\n")
