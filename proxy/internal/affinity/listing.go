@@ -24,6 +24,12 @@ type Client struct {
 // yet (Slot is -1) in order of last use. Only the overlay is copied. It omits keys, which a reader of
 // a report would take for addresses.
 func (at *Table) All(now state.Time) iter.Seq[Client] {
+	at.settle()
+	return at.all(now)
+}
+
+// all is All without settle, for a caller that holds a lock which a batch needs.
+func (at *Table) all(now state.Time) iter.Seq[Client] {
 	return func(yield func(Client) bool) {
 		recent, order := at.snapshot()
 		tracking := at.config.Load().Tracking

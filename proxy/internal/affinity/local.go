@@ -93,7 +93,7 @@ const carriedAge state.Time = 10 * 60 * 1000
 // prefers the latest ones.
 func (at *Table) carryOver(next *tableConfig, now state.Time) {
 	var served []Client
-	for c := range at.All(now) {
+	for c := range at.all(now) {
 		if !next.isLocal() && now-c.Used > carriedAge {
 			continue
 		}

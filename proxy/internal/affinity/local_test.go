@@ -1,6 +1,7 @@
 package affinity
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -130,6 +131,10 @@ func TestAReaderSeesNoDelayOfALocalTable(t *testing.T) {
 		s.wantServers(s.holder, 1)
 		if n, _ := s.holder.LocalLen(); n != localBusy+1 {
 			s.t.Errorf("%d clients, want %d", n, localBusy+1)
+		}
+		s.visit(1)
+		if all := slices.Collect(s.holder.All(present())); all[len(all)-1].Slot != localBusy+1 {
+			s.t.Errorf("got %+v, want the last client in slot %d", all, localBusy+1)
 		}
 	}, roundRobin(true))
 }
