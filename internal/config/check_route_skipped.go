@@ -90,7 +90,8 @@ func (r *parsedRoute) skips(other *parsedRoute, from, to *state.Service) (patter
 		path.Prefix = r.Prefix + strings.TrimPrefix(path.Prefix, r.path.Stripped())
 	}
 	inTarget := name + path.String()
-	decided := from.Routes[pattern].To != "" && pattern != "*" ||
+	own := from.Routes[pattern]
+	decided := own.To != "" && pattern != "*" && (own.NoCase || !other.NoCase || pattern == r.pattern) ||
 		name != r.name && from.Routes[name].To != "" ||
 		inTarget != other.pattern && to.Routes[inTarget].To != "" ||
 		name != other.name && to.Routes[name].To != ""
