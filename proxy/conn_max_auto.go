@@ -13,7 +13,7 @@ import (
 // service with routes gets an extra share for each target service, because HTTP/2 clients keep
 // their slot at the entry.
 func (o *Options) withConnLimits(view *state.View) *state.View {
-	taken, open := connClaims(view)
+	taken, open := o.connClaims(view)
 	sized := *view
 	sized.Services = make([]*state.Service, len(view.Services))
 	for i, sv := range view.Services {
@@ -28,8 +28,10 @@ func (o *Options) withConnLimits(view *state.View) *state.View {
 	return &sized
 }
 
-// connClaims returns the sum of the explicit conn_max, and how many services have none.
-func connClaims(view *state.View) (taken, open int) {
+// connClaims returns the sum of the explicit conn_max, and how many services have none. The sockets of
+// further ports count as the connections whose descriptors they take.
+func (o *Options) connClaims(view *state.View) (taken, open int) {
+	taken = FurtherSockets(view, o.Virtual, o.loopCount()) / FilesPerConn
 	for _, sv := range view.Services {
 		switch {
 		case view.IsUnusedDefault(sv):

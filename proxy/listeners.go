@@ -3,9 +3,11 @@ package proxy
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"pen/internal/base/inet"
@@ -46,28 +48,47 @@ func uniqueAddrs(addrs []netip.Addr) (all []netip.Addr) {
 // isVirtual reports whether a is a virtual address, which may currently be on another node.
 func (o *Options) isVirtual(a netip.Addr) bool { return slices.Contains(o.Virtual, a.Unmap()) }
 
-// listenAddrsOf returns the addresses that a service listens on: none, one, or, for a bare port,
-// that port on each virtual address. An IPv6 link-local one is left out, since it cannot be bound
-// without an interface.
+// listenIPs returns the addresses of a service that listens on ports: one, or, for a bare port, each
+// virtual address. An IPv6 link-local one is left out, since it cannot be bound without an interface.
+func listenIPs(sv *state.Service, virtual []netip.Addr) []netip.Addr {
+	if len(virtual) == 0 || !sv.Listen.Bare() {
+		return []netip.Addr{sv.Listen.Addr.Addr()}
+	}
+	return slices.DeleteFunc(slices.Clone(virtual), inet.NeedsZone)
+}
+
+// FurtherSockets returns how many descriptors the further ports of all services take, on a node with
+// these virtual addresses and that many loops.
+func FurtherSockets(view *state.View, virtual []netip.Addr, loops int) (n int) {
+	for _, sv := range view.Services {
+		if !sv.HasSeveralPorts() {
+			continue
+		}
+		sockets := sv.FurtherPorts.Len() * len(listenIPs(sv, virtual))
+		if sv.Protocol == state.UDP {
+			sockets *= loops
+		}
+		n += sockets
+	}
+	return n
+}
+
+// listenAddrsOf returns where a service listens, beginning with its first port.
 func (p *Proxy) listenAddrsOf(sv *state.Service) (all []listenAddr) {
 	switch path := sv.Listen.Path(); {
 	case sv.Listen.Text == "", sv.Engine() == state.EngineDirect:
 		return nil
 	case path != "":
 		return []listenAddr{{path: path, udp: sv.Protocol == state.UDP}}
-	case len(p.opts.Virtual) == 0 || !sv.Listen.Bare():
-		all = []listenAddr{{addr: sv.Listen.Addr}}
-	default:
-		for _, a := range p.opts.Virtual {
-			if !inet.NeedsZone(a) {
-				all = append(all, listenAddr{addr: netip.AddrPortFrom(a, sv.Listen.Addr.Port())})
-			}
-		}
 	}
-	for i := range all {
-		all[i].udp = sv.Protocol == state.UDP
-		if sv.Listen.Addr.Port() == 0 {
-			all[i].service = sv.Name
+	ips := listenIPs(sv, p.opts.Virtual)
+	for port := range sv.ListenPorts() {
+		for _, ip := range ips {
+			at := listenAddr{addr: netip.AddrPortFrom(ip, port), udp: sv.Protocol == state.UDP}
+			if port == 0 {
+				at.service = sv.Name
+			}
+			all = append(all, at)
 		}
 	}
 	return all
@@ -81,7 +102,7 @@ func addrTakenError(at listenAddr) error {
 // closeAll closes the freshly opened listeners after a failure, and returns err.
 func (p *Proxy) closeAll(fresh map[listenAddr]*listener, err error) error {
 	for _, ln := range fresh {
-		p.engine.retire(ln)
+		ln.close(p.engine)
 	}
 	return err
 }
@@ -100,12 +121,12 @@ func (p *Proxy) listeners() map[listenAddr]*listener {
 	return all
 }
 
-// listen opens a listener that does not accept yet. The caller holds mu.
-func (p *Proxy) listen(at listenAddr, sv *state.Service) (*listener, error) {
+// listen opens a listener, see engine.open. The caller holds mu.
+func (p *Proxy) listen(at listenAddr, sv *state.Service, others map[listenAddr]*listener) (*listener, error) {
 	if at.udp && at.path != "" {
 		return nil, fmt.Errorf("listen on %s: a service with protocol udp listens on a port, not on a path", at)
 	}
-	ln, err := p.engine.open(at, &sv.Settings, p.listeners())
+	ln, err := p.engine.open(at, &sv.Settings, others)
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", at, err)
 	}
@@ -127,7 +148,7 @@ func (p *Proxy) prepareListeners(view *state.View) error {
 			if open[at] != nil {
 				continue
 			}
-			switch ln, err := p.listen(at, sv); {
+			switch ln, err := p.listen(at, sv, open); {
 			case err == nil:
 				fresh[at] = ln
 			case !errors.Is(err, syscall.EADDRNOTAVAIL) || !p.startsImpaired():
@@ -135,26 +156,29 @@ func (p *Proxy) prepareListeners(view *state.View) error {
 			}
 		}
 	}
+	var unwanted listenerList
 	for at, ln := range p.prepared {
 		if !wanted[at] {
-			p.engine.retire(ln)
+			unwanted = append(unwanted, ln)
 			delete(p.prepared, at)
 		}
 	}
-	for at, ln := range fresh {
-		p.prepared[at] = ln
-	}
+	p.engine.retire(unwanted)
+	p.engine.addListeners(fresh)
+	maps.Copy(p.prepared, fresh)
 	return nil
 }
 
 // retireUnused closes those of all that no service uses, the prepared ones included.
 func (p *Proxy) retireUnused(all map[listenAddr]*listener, used map[*listener]*frontend) {
 	clear(p.prepared)
+	var unused listenerList
 	for _, ln := range all {
 		if used[ln] == nil {
-			p.engine.retire(ln)
+			unused = append(unused, ln)
 		}
 	}
+	p.engine.retire(unused)
 }
 
 // assignListeners gives each frontend its listeners, from all or newly opened, and returns the
@@ -165,9 +189,9 @@ func (p *Proxy) assignListeners(view *state.View, fronts map[string]*frontend, a
 	var stuck []*frontend
 	used := map[*listener]*frontend{}
 	for _, sv := range view.Services {
-		f, places := fronts[sv.Name], p.listenAddrsOf(sv)
-		for _, ln := range f.listeners {
-			if slices.Contains(places, ln.listenAddr) {
+		f := fronts[sv.Name]
+		for _, at := range p.listenAddrsOf(sv) {
+			if ln := all[at]; ln != nil && ln.frontend.Load() == f {
 				used[ln] = f
 			}
 		}
@@ -191,12 +215,12 @@ func (p *Proxy) assignListeners(view *state.View, fronts map[string]*frontend, a
 // listenersFor finds or opens all listeners that a service needs, or changes nothing.
 func (p *Proxy) listenersFor(f *frontend, sv *state.Service, all map[listenAddr]*listener, used map[*listener]*frontend) (got listenerList, err error) {
 	var moved listenerList
-	fresh := map[listenAddr]*listener{}
+	fresh, others := map[listenAddr]*listener{}, sync.OnceValue(p.listeners)
 	for _, at := range p.listenAddrsOf(sv) {
 		ln := all[at]
 		switch {
 		case ln == nil:
-			if ln, err = p.listen(at, sv); err == nil {
+			if ln, err = p.listen(at, sv, others()); err == nil {
 				fresh[at] = ln
 			}
 		case used[ln] == nil:
@@ -213,6 +237,7 @@ func (p *Proxy) listenersFor(f *frontend, sv *state.Service, all map[listenAddr]
 		}
 		got = append(got, ln)
 	}
+	p.engine.addListeners(fresh)
 	for at, ln := range fresh {
 		all[at], used[ln] = ln, f
 	}
@@ -241,22 +266,19 @@ func (p *Proxy) closeListeners() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
-	for at, ln := range p.prepared {
-		p.engine.retire(ln)
-		delete(p.prepared, at)
-	}
+	p.engine.retire(slices.Collect(maps.Values(p.prepared)))
+	clear(p.prepared)
 	for _, f := range *p.frontends.Load() {
 		f.openListeners.Store(nil)
 		f.routedTo.Store(false)
-		for _, ln := range f.listeners {
-			p.engine.retire(ln)
-		}
+		p.engine.retire(f.listeners)
 		f.listeners = nil
 	}
 }
 
 // Address returns the address that a service is bound to ("127.0.0.1:34567", a path), or "".
-// Several are separated by commas. It differs from the configured one if the port was 0.
+// Several are separated by commas. It differs from the configured one if the port was 0. Further
+// ports are left out.
 func (p *Proxy) Address(name string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -266,6 +288,9 @@ func (p *Proxy) Address(name string) string {
 	}
 	var all []string
 	for _, ln := range f.listeners {
+		if ln.addr.Port() != f.listeners[0].addr.Port() {
+			break
+		}
 		all = append(all, ln.String())
 	}
 	return strings.Join(all, ",")
@@ -282,13 +307,17 @@ func (f *frontend) listenersInUse() listenerList {
 	return nil
 }
 
-// nextListener returns the index of the listener that is offered a free connection slot first: the
-// one after the listener that accepted last. So the backlogs are served round robin.
-func (f *frontend) nextListener(open listenerList) int {
-	if len(open) < 2 {
-		return 0
+// nextSuspended returns the suspended listener that is offered a free connection slot, or nil: the first
+// after the listener that accepted last. So the backlogs are served round robin.
+func (f *frontend) nextSuspended() *listener {
+	open := f.listenersInUse()
+	first := slices.Index(open, f.lastAccepted.Load()) + 1
+	for i := range open {
+		if ln := open[(first+i)%len(open)]; ln.suspended.Load() {
+			return ln
+		}
 	}
-	return slices.Index(open, f.lastAccepted.Load()) + 1
+	return nil
 }
 
 // noteAccept records the listener that accepted last.

@@ -83,8 +83,8 @@ func (e *engine) isServing() bool { return !e.standby.Load() && !e.movedAway.Loa
 // ownsConnections implements Proxy.OwnsConnections.
 func (e *engine) ownsConnections() bool { return !e.disowned.Load() }
 
-// applyStandby makes ln serve, drain or stand by, as the engine does. open publishes a listener
-// before it calls this, so a concurrent change of role cannot miss it.
+// applyStandby makes ln serve, drain or stand by, as the engine does. addListeners publishes a
+// listener before it calls this, so a concurrent change of role cannot miss it.
 func (ln *listener) applyStandby(e *engine) {
 	ln.mu.Lock()
 	standby := e.standby.Load()

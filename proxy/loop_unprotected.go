@@ -197,8 +197,9 @@ func (e *engine) challengeLost(ctx context.Context) {
 	}
 	e.log.Info("resetting connections that were lost with the previous holder", "sockets", len(lost))
 	var bySide [2][]inet.Flow
+	sideOf := e.sideFinder()
 	for _, flow := range lost {
-		side := e.sideOf(flow)
+		side := sideOf(flow)
 		bySide[side] = append(bySide[side], flow)
 	}
 	e.survival.peers.AdmitFlows(bySide[clientSide], bySide[serverSide]) // or the answers may not reach the stack
@@ -212,7 +213,7 @@ func (e *engine) challengeLost(ctx context.Context) {
 				return
 			}
 			for _, flow := range batch {
-				_ = e.survival.path.Load().Challenge(flow, e.sideOf(flow)) // its peer's own timeout remains
+				_ = e.survival.path.Load().Challenge(flow, sideOf(flow)) // its peer's own timeout remains
 			}
 		}
 	}
@@ -221,12 +222,18 @@ func (e *engine) challengeLost(ctx context.Context) {
 	}
 }
 
-// sideOf returns who is at the remote end of another node's TCP socket.
-func (e *engine) sideOf(flow inet.Flow) kernelpath.Side {
+// sideFinder returns a function that says who is at the remote end of another node's TCP socket.
+func (e *engine) sideFinder() func(inet.Flow) kernelpath.Side {
+	listening := map[uint16]bool{}
 	for _, ln := range *e.listeners.Load() {
-		if !ln.udp && ln.bound.Port() == flow.Local.Port() {
-			return kernelpath.Client
+		if !ln.udp {
+			listening[ln.bound.Port()] = true
 		}
 	}
-	return kernelpath.Server
+	return func(flow inet.Flow) kernelpath.Side {
+		if listening[flow.Local.Port()] {
+			return kernelpath.Client
+		}
+		return kernelpath.Server
+	}
 }

@@ -138,6 +138,9 @@ func (s *Settings) ListenPorts() iter.Seq[uint16] {
 	}
 }
 
+// LowestPort returns the lowest of ListenPorts.
+func (s *Settings) LowestPort() uint16 { return slices.Min(slices.Collect(s.ListenPorts())) }
+
 // HasPort reports whether port is one of ListenPorts.
 func (s *Settings) HasPort(port uint16) bool {
 	return port == s.Listen.Addr.Port() || s.FurtherPorts.Has(port)

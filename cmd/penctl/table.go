@@ -255,7 +255,7 @@ func serviceTable(w io.Writer, reply object, _ time.Time) bool {
 	}
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	columns := []string{"service", "listen", "protocol", "servers", "clients", "conn", "max", "waiting", "state"}
-	for _, key := range []string{"queued", "refused_client_conn_max", "refused_client_rate"} {
+	for _, key := range []string{"further_ports", "queued", "refused_client_conn_max", "refused_client_rate"} {
 		if slices.ContainsFunc(services, func(s object) bool { return s[key] != nil }) {
 			columns = append(columns, key)
 		}

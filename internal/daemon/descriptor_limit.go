@@ -13,6 +13,7 @@ import (
 	"pen/internal/admin/metrics"
 	"pen/internal/admin/web"
 	"pen/internal/config"
+	"pen/internal/host/cgroup"
 	"pen/proxy"
 	"pen/state"
 )
@@ -73,7 +74,7 @@ type files int
 // reserveFiles raises the limit of open files as far as a start needs, and sets aside those for the
 // cluster, the metrics port and the web port.
 func (d *daemon) reserveFiles(l *config.Local, v *state.View) error {
-	need := filesOf(v)
+	need := filesOf(l, v)
 	if d.witness {
 		need = filesFor()
 	}
@@ -84,7 +85,31 @@ func (d *daemon) reserveFiles(l *config.Local, v *state.View) error {
 }
 
 // filesOf returns how many descriptors the settings need.
-func filesOf(v *state.View) int { return filesFor(connMaxOf(v)...) }
+func filesOf(l *config.Local, v *state.View) int {
+	return min(filesFor(connMaxOf(v)...), math.MaxInt/2) + furtherSockets(l, v)
+}
+
+// furtherSockets returns how many of them are the listeners of further ports.
+func furtherSockets(l *config.Local, v *state.View) int {
+	return proxy.FurtherSockets(v, virtualAddrs(l), cgroup.CPUQuota().CPUs(runtime.NumCPU()))
+}
+
+// checkAll is check for what the listeners of further ports leave. That must be enough for the default
+// conn_max.
+func (f files) checkAll(l *config.Local, v *state.View) error {
+	sockets := furtherSockets(l, v)
+	if sockets == 0 {
+		return f.check(v)
+	}
+	if need := sockets + reservedFiles(len(v.Services)) + proxy.FilesPerConn*state.Defaults().ConnMax; need > int(f) {
+		return fmt.Errorf("the further ports of listen need %d sockets (one for each address, and with UDP for each CPU), and with connections %d descriptors, "+
+			`but the limit is %d: raise it with "ulimit -n" or LimitNOFILE=`, sockets, need, f)
+	}
+	if err := (f - files(sockets)).check(v); err != nil {
+		return fmt.Errorf("beside the %d sockets of further ports, %w", sockets, err)
+	}
+	return nil
+}
 
 // connMaxOf returns how many connections each service must be able to have. A service without
 // conn_max uses what is available; the limit is raised for the default number. The service
@@ -143,10 +168,10 @@ func (f files) forTraffic(services int) int { return max(int(f)-reservedFiles(se
 
 // checkFileLimit raises the limit of open files as far as the settings need, and returns an error
 // if it is still too low.
-func checkFileLimit(v *state.View) error {
-	limit, err := raiseFileLimit(filesOf(v))
+func checkFileLimit(l *config.Local, v *state.View) error {
+	limit, err := raiseFileLimit(filesOf(l, v))
 	if err != nil {
 		return err
 	}
-	return limit.check(v)
+	return limit.checkAll(l, v)
 }

@@ -3,9 +3,13 @@ package daemon
 import (
 	"fmt"
 	"math"
+	"net/netip"
+	"runtime"
 	"strings"
 	"testing"
 
+	"pen/internal/config"
+	"pen/internal/host/cgroup"
 	"pen/state"
 )
 
@@ -79,5 +83,29 @@ func TestUnusedDefaultServiceNeedsNoConnections(t *testing.T) {
 	v.Services[0].Servers = []state.Server{{}}
 	if err := enough.check(v); err == nil {
 		t.Error("a default service with servers is not counted")
+	}
+}
+
+func TestFurtherPortsNeedDescriptors(t *testing.T) {
+	l := &config.Local{}
+	l.VIPs = []config.VIP{{Prefix: netip.MustParsePrefix("10.0.0.10/24")}, {Prefix: netip.MustParsePrefix("10.0.0.20/24")}}
+	loops := cgroup.CPUQuota().CPUs(runtime.NumCPU())
+	for _, c := range []struct {
+		listen           string
+		protocol         state.Protocol
+		connMax, sockets int
+	}{
+		{"*:21", state.TCP, 500, 1000}, {"21", state.TCP, 500, 2000}, {"21", state.UDP, 500, 2000 * loops}, {"21", state.TCP, 900, 2000},
+	} {
+		s := &state.Service{Settings: state.Settings{Listen: state.Listen{Text: c.listen}, Protocol: c.protocol, ConnMax: c.connMax}}
+		s.FurtherPorts, _ = state.ParsePorts("1001-2000")
+		v := &state.View{Services: []*state.Service{s}}
+		enough := files(filesFor(c.connMax) + c.sockets)
+		if err := enough.checkAll(l, v); err != nil || filesOf(l, v) != int(enough) {
+			t.Errorf("%+v: %v; the limit would be raised to %d", c, err, filesOf(l, v))
+		}
+		if err := (enough - 1).checkAll(l, v); err == nil || !strings.Contains(err.Error(), fmt.Sprint(c.sockets, " sockets")) {
+			t.Errorf("%+v with one too few: got %v", c, err)
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"pen/internal/config"
 	"pen/proxy"
@@ -23,6 +24,9 @@ func (h *Handler) services(ctx context.Context, r request) error {
 		}
 		if s.Queue.Places > 0 {
 			fmt.Fprintf(r.w, " queued %d queue %d", figures.Queued, s.Queue.Places)
+		}
+		if s.HasSeveralPorts() {
+			fmt.Fprintf(r.w, " further_ports %s", strings.Join(s.FurtherPorts.Words(), ","))
 		}
 		fmt.Fprintln(r.w)
 	}

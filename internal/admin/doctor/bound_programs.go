@@ -113,7 +113,7 @@ func wildcardUDP(m *machine) ([]facts.Problem, error) {
 // isOwnPort reports whether pen itself uses that port number.
 func (m *machine) isOwnPort(port uint16) bool {
 	return slices.ContainsFunc(m.local.Peers, func(p config.Peer) bool { return p.Addr.Port() == port }) ||
-		slices.ContainsFunc(m.view.Services, func(s *state.Service) bool { return s.Listen.Addr.Port() == port })
+		slices.ContainsFunc(m.view.Services, func(s *state.Service) bool { return s.HasPort(port) })
 }
 
 // serverSockets returns the local addresses of the listening "tcp" sockets, or of the unconnected

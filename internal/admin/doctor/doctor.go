@@ -80,6 +80,8 @@ type check struct {
 	run     func(*machine) ([]facts.Problem, error)
 	impairs bool // its findings may have an Impairment
 	quiet   bool // they have nothing else, since they are no problem if all nodes share them
+
+	applies func(*state.View) bool // whether a report counts it; nil: always
 }
 
 // machineChecks need no other node. They are reported in this order.
@@ -90,6 +92,7 @@ var machineChecks = []check{
 	{name: "cpu quota", run: smallCPUQuota},
 	{name: "conntrack", run: fullConntrack},
 	{name: "firewall", run: firewallDrops, impairs: true},
+	{name: "further ports", run: firewallDropsFurtherPorts, applies: hasFurtherPorts},
 	{name: "keepalived", run: keepalivedRuns},
 	{name: "ipvs", run: ipvsTakesClients},
 	{name: "rp_filter", run: strictReversePath},
@@ -137,7 +140,7 @@ func (d *Doctor) Examine(ctx context.Context) Report {
 // examineMachine runs the machineChecks.
 func (d *Doctor) examineMachine() (r Report) {
 	for _, c := range d.checks {
-		if c.quiet {
+		if c.quiet || c.applies != nil && !c.applies(d.View()) {
 			continue
 		}
 		r.Checks++

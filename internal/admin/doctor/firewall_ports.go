@@ -2,8 +2,10 @@ package doctor
 
 import (
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"pen/internal/admin/facts"
@@ -21,6 +23,8 @@ type listener struct {
 	service string     // empty: the cluster port
 	virtual bool       // its address moves between the nodes
 	partner netip.Addr // for the cluster's TCP port in a pair with fallback: the node that connects to it
+
+	ports state.Ports // all that it stands for, see joinPorts; empty: only its own
 }
 
 func (l listener) protocol() string {
@@ -31,6 +35,9 @@ func (l listener) protocol() string {
 }
 
 func (l listener) String() string {
+	if l.ports.Len() > 1 {
+		return fmt.Sprintf("%s ports %s of %s", l.protocol(), strings.Join(l.ports.Words(), ","), l.Addr)
+	}
 	return fmt.Sprintf("%s port %d of %s", l.protocol(), l.Port.Port, l.Addr)
 }
 
@@ -46,21 +53,33 @@ func (b block) certain() bool { return b.chain != "" && b.doubt == "" }
 // remedy opens the port with the program that owns the rules, which would refuse or undo a change
 // by nft.
 func (b block) remedy(l listener) string {
+	switch ranges := l.ports.Words(); len(ranges) {
+	case 0:
+		return b.opening(l.protocol(), strconv.Itoa(int(l.Port.Port)))
+	case 1:
+		return b.opening(l.protocol(), ranges[0])
+	default:
+		return b.opening(l.protocol(), ranges[0]) + "; do the same for the other ports"
+	}
+}
+
+// opening is remedy for one port, or FIRST-LAST.
+func (b block) opening(protocol, port string) string {
 	const save = ", and add the rule to your firewall's configuration"
-	protocol, port := l.protocol(), l.Port.Port
+	withColon := strings.Replace(port, "-", ":", 1)
 	for _, chain := range b.path {
 		zone, ok := strings.CutPrefix(chain, "filter_IN_")
 		switch {
 		case ok && !strings.HasPrefix(zone, "policy_"):
-			return fmt.Sprintf("firewall-cmd --zone=%s --add-port=%d/%s, and again with --permanent", zone, port, protocol)
+			return fmt.Sprintf("firewall-cmd --zone=%s --add-port=%s/%s, and again with --permanent", zone, port, protocol)
 		case chain == "ufw-user-input", chain == "ufw6-user-input":
-			return fmt.Sprintf("ufw allow %d/%s", port, protocol)
+			return fmt.Sprintf("ufw allow %s/%s", withColon, protocol)
 		}
 	}
 	if family, ok := strings.CutSuffix(b.chain, " filter INPUT"); ok && family != "inet" {
-		return fmt.Sprintf("%stables -I INPUT -p %s --dport %d -j ACCEPT", family, protocol, port) + save
+		return fmt.Sprintf("%stables -I INPUT -p %s --dport %s -j ACCEPT", family, protocol, withColon) + save
 	}
-	return fmt.Sprintf("nft insert rule %s %s dport %d accept", b.chain, protocol, port) + save
+	return fmt.Sprintf("nft insert rule %s %s dport %s accept", b.chain, protocol, port) + save
 }
 
 // firewallImpairment begins the Impairment of a dropped port.
@@ -68,7 +87,7 @@ const firewallImpairment = "the firewall drops "
 
 // firewallDrops finds local firewall rules that block a service or the cluster port.
 func firewallDrops(m *machine) (all []facts.Problem, err error) {
-	listeners, err := m.listeners()
+	listeners, err := m.listeners(func(s *state.Settings) iter.Seq[uint16] { return slices.Values([]uint16{s.Listen.Addr.Port()}) })
 	if err != nil || len(listeners) == 0 {
 		return nil, err
 	}
@@ -143,8 +162,9 @@ func partnerOf(l *config.Local, me config.Peer) netip.Addr {
 	return l.Peers[i].Addr.Addr()
 }
 
-// listeners returns the ports that clients and other nodes connect to.
-func (m *machine) listeners() (all []listener, err error) {
+// listeners returns the ports that clients and other nodes connect to; of each service, those that
+// portsOf yields.
+func (m *machine) listeners(portsOf func(*state.Settings) iter.Seq[uint16]) (all []listener, err error) {
 	vips, err := m.vips()
 	if err != nil {
 		return nil, err
@@ -179,18 +199,20 @@ func (m *machine) listeners() (all []listener, err error) {
 		}
 	}
 	for _, s := range m.view.Services {
-		at := s.Listen.Addr
-		if at.Port() == 0 || config.Direct(s) {
+		if s.Listen.Addr.Port() == 0 || config.Direct(s) {
 			continue
 		}
 		udp := s.Protocol == state.UDP
-		for _, v := range vips {
-			if a := v.Prefix.Addr(); s.Listen.Bare() && !inet.NeedsZone(a) || covers(at.Addr(), a) {
-				all = append(all, listener{Port: vip.Port{Addr: a, Port: at.Port(), UDP: udp}, link: v.link.Name, service: s.Name, virtual: true})
+		for port := range portsOf(&s.Settings) {
+			at := netip.AddrPortFrom(s.Listen.Addr.Addr(), port)
+			for _, v := range vips {
+				if a := v.Prefix.Addr(); s.Listen.Bare() && !inet.NeedsZone(a) || covers(at.Addr(), a) {
+					all = append(all, listener{Port: vip.Port{Addr: a, Port: at.Port(), UDP: udp}, link: v.link.Name, service: s.Name, virtual: true})
+				}
 			}
-		}
-		if len(vips) == 0 || !s.Listen.Bare() {
-			own(s.Name, at, udp)
+			if len(vips) == 0 || !s.Listen.Bare() {
+				own(s.Name, at, udp)
+			}
 		}
 	}
 	return all, nil

@@ -45,7 +45,7 @@ func firewallBlocks(listeners []listener) (map[listener]block, error) {
 		return nil, fmt.Errorf("read the packet filter: %w", err)
 	}
 	all, states := map[listener]block{}, firstPacketStates(chains)
-	w := ruleWalk{conn: c, chains: chains, rules: map[chainName][]*nftables.Rule{}}
+	w := ruleWalk{conn: c, chains: chains, rules: map[chainName][]*nftables.Rule{}, sets: map[chainName]sortedSet{}}
 	for _, chain := range chains {
 		input := chain.Hooknum != nil && *chain.Hooknum == *nftables.ChainHookInput && chain.Type == nftables.ChainTypeFilter
 		if !input || strings.HasPrefix(chain.Table.Name, vip.TablePrefix) || isDormant(tables, chain.Table) {
@@ -182,6 +182,13 @@ type ruleWalk struct {
 	conn   *nftables.Conn
 	chains []*nftables.Chain
 	rules  map[chainName][]*nftables.Rule
+	sets   map[chainName]sortedSet // by the name of the set
+}
+
+// A sortedSet is a set or map with its elements in ascending order.
+type sortedSet struct {
+	*nftables.Set
+	elements []nftables.SetElement
 }
 
 func (w *ruleWalk) rulesOf(c *nftables.Chain) (rules []*nftables.Rule, err error) {
@@ -410,24 +417,11 @@ func (w *ruleWalk) element(t *nftables.Table, e *expr.Lookup, key []byte) (found
 	if key == nil {
 		return nil, false, nil
 	}
-	set, err := w.conn.GetSetByName(t, e.SetName)
-	if err != nil {
+	set, err := w.setOf(t, e.SetName)
+	all := set.elements
+	if err != nil || slices.ContainsFunc(all, func(o nftables.SetElement) bool { return len(o.Key) != len(key) }) {
 		return nil, false, err
 	}
-	all, err := w.conn.GetSetElements(set)
-	if err != nil {
-		return nil, false, err
-	}
-	if slices.ContainsFunc(all, func(o nftables.SetElement) bool { return len(o.Key) != len(key) }) {
-		return nil, false, nil
-	}
-	slices.SortFunc(all, func(a, b nftables.SetElement) int {
-		endFirst := 1 // an interval may begin where another ends
-		if a.IntervalEnd {
-			endFirst = -1
-		}
-		return cmp.Or(bytes.Compare(a.Key, b.Key), endFirst)
-	})
 	for i := range all {
 		switch c := bytes.Compare(all[i].Key, key); {
 		case c > 0:
@@ -441,6 +435,29 @@ func (w *ruleWalk) element(t *nftables.Table, e *expr.Lookup, key []byte) (found
 		}
 	}
 	return found, true, nil
+}
+
+// setOf reads a set once, since thousands of ports may be looked up in it.
+func (w *ruleWalk) setOf(t *nftables.Table, name string) (s sortedSet, err error) {
+	key := chainName{t.Family, t.Name, name}
+	if s, known := w.sets[key]; known {
+		return s, nil
+	}
+	if s.Set, err = w.conn.GetSetByName(t, name); err != nil {
+		return s, err
+	}
+	if s.elements, err = w.conn.GetSetElements(s.Set); err != nil {
+		return s, err
+	}
+	slices.SortFunc(s.elements, func(a, b nftables.SetElement) int {
+		endFirst := 1 // an interval may begin where another ends
+		if a.IntervalEnd {
+			endFirst = -1
+		}
+		return cmp.Or(bytes.Compare(a.Key, b.Key), endFirst)
+	})
+	w.sets[key] = s
+	return s, nil
 }
 
 // mappedVerdict returns the verdict in an element of a verdict map, which the library leaves

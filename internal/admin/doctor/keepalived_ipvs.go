@@ -13,6 +13,7 @@ import (
 	"pen/internal/admin/facts"
 	"pen/internal/base/textfmt"
 	"pen/internal/config"
+	"pen/state"
 	"pen/vip"
 )
 
@@ -107,7 +108,7 @@ func ipvsTakesClients(m *machine) ([]facts.Problem, error) {
 	if err != nil {
 		return nil, nil //nolint:nilerr // this kernel has no such thing
 	}
-	listeners, err := m.listeners()
+	listeners, err := m.listeners((*state.Settings).ListenPorts)
 	if err != nil {
 		return nil, err
 	}

@@ -37,12 +37,11 @@ func methods(v *state.View, c state.Certificate) []string {
 	}
 	var plain, onHTTPPort, onTLSPort bool
 	for _, s := range v.Services {
-		port := s.Listen.Addr.Port()
 		switch {
 		case slices.Contains(s.ACMENames(), c.Name):
-			onTLSPort = onTLSPort || port == tlsPort
+			onTLSPort = onTLSPort || s.HasPort(tlsPort)
 		case s.Listen.Text != "" && s.HTTP.Heads && !s.TLS.Enabled() && s.Engine() == state.EngineStreams:
-			plain, onHTTPPort = true, onHTTPPort || port == httpPort
+			plain, onHTTPPort = true, onHTTPPort || s.HasPort(httpPort)
 		}
 	}
 	switch {

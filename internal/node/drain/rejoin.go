@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"pen/cluster"
@@ -93,8 +94,11 @@ func (d *Drainer) store() (applied uint64, err error) {
 // ofProxy returns the sockets of the proxy's listeners and clients. Another program may be a database
 // that has not heard of its successor.
 func (l *list) ofProxy(all []vip.Socket) []vip.Socket {
-	ports := l.Traffic.ListeningPorts()
-	return slices.DeleteFunc(all, func(s vip.Socket) bool { return !slices.Contains(ports, inet.Flow{Local: s.Local}) })
+	ports := map[netip.AddrPort]bool{}
+	for _, f := range l.Traffic.ListeningPorts() {
+		ports[f.Local] = true
+	}
+	return slices.DeleteFunc(all, func(s vip.Socket) bool { return !ports[s.Local] })
 }
 
 // admit forwards to a node that rejoins, unless that would take the packets of a newer connection.

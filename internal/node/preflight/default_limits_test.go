@@ -11,7 +11,7 @@ func TestANewNodeIsCheckedWithTheLimitsThatItWillRun(t *testing.T) {
 	for setting, want := range map[string]int{"": 0, "conn_max auto": 0, "conn_max 500": 500} {
 		var got []int
 		m := Machine{
-			FileLimit: func(v *state.View) error { got = append(got, v.Service("").ConnMax); return nil },
+			FileLimit: func(_ *config.Local, v *state.View) error { got = append(got, v.Service("").ConnMax); return nil },
 			Direct:    func(*config.Local, *state.Service) error { return nil },
 			Tokens:    func(string) error { return nil },
 			WebFiles:  func(*config.Local) error { return nil },

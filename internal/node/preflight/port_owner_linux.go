@@ -9,27 +9,41 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 )
 
-// PortOwner returns an error that names the program listening at that address. It finds none
-// without permission to inspect other processes. Another pen does not count: it may be running
-// while its file is checked.
-func PortOwner(at netip.AddrPort) error {
-	if at.Port() == 0 || !errors.Is(tryBind(at), unix.EADDRINUSE) {
+// PortOwner returns an error that names a program listening at that address, or at one of its further
+// ports. It finds none without permission to inspect other processes. Another pen does not count: it
+// may be running while its file is checked.
+func PortOwner(at netip.AddrPort, further ...uint16) error {
+	taken := map[uint16]bool{}
+	for _, port := range append(further, at.Port()) {
+		if port != 0 && errors.Is(tryBind(netip.AddrPortFrom(at.Addr(), port)), unix.EADDRINUSE) {
+			taken[port] = true
+		}
+	}
+	if len(taken) == 0 {
 		return nil
 	}
 	own, _ := os.Executable()
-	for _, socket := range listeningSockets(at) {
-		pid := processOfSocket(socket)
-		name, err := os.Readlink(filepath.Join("/proc", pid, "exe"))
-		name = strings.TrimSuffix(name, " (deleted)") // its file has been replaced, as for an upgrade
-		if pid == "" || err != nil || filepath.Base(name) == filepath.Base(own) && pid != fmt.Sprint(os.Getpid()) {
+	sockets := listeningSockets(at.Addr(), taken)
+	descriptors, _ := filepath.Glob("/proc/[0-9]*/fd/*")
+	for _, descriptor := range descriptors {
+		socket, _ := os.Readlink(descriptor)
+		port, found := sockets[socket]
+		if !found {
 			continue
 		}
-		return fmt.Errorf("%s has port %d (process %s): pen cannot start beside it", filepath.Base(name), at.Port(), pid)
+		delete(sockets, socket) // the first process stands for all that share it
+		pid := strings.Split(descriptor, "/")[2]
+		name, err := os.Readlink(filepath.Join("/proc", pid, "exe"))
+		name = strings.TrimSuffix(name, " (deleted)") // its file has been replaced, as for an upgrade
+		if err == nil && (filepath.Base(name) != filepath.Base(own) || pid == fmt.Sprint(os.Getpid())) {
+			return fmt.Errorf("%s has port %d (process %s): pen cannot start beside it", filepath.Base(name), port, pid)
+		}
 	}
 	return nil
 }
@@ -49,8 +63,10 @@ func tryBind(at netip.AddrPort) error {
 	return unix.Bind(fd, address)
 }
 
-// listeningSockets are the sockets that listen at an address, or are in its way, as /proc names them.
-func listeningSockets(at netip.AddrPort) (sockets []string) {
+// listeningSockets returns the sockets that listen at these ports of an address, or are in their way,
+// as /proc names them, and the port of each.
+func listeningSockets(addr netip.Addr, ports map[uint16]bool) map[string]uint16 {
+	sockets := map[string]uint16{}
 	const state, inode, listens = 3, 9, "0A"
 	for _, name := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
 		f, err := os.Open(name)
@@ -59,8 +75,12 @@ func listeningSockets(at netip.AddrPort) (sockets []string) {
 		}
 		for lines := bufio.NewScanner(f); lines.Scan(); {
 			words := strings.Fields(lines.Text())
-			if len(words) > inode && words[state] == listens && overlaps(words[1], at) {
-				sockets = append(sockets, "socket:["+words[inode]+"]")
+			if len(words) <= inode || words[state] != listens {
+				continue
+			}
+			host, portText, _ := strings.Cut(words[1], ":")
+			if port, err := strconv.ParseUint(portText, 16, 16); err == nil && ports[uint16(port)] && overlaps(host, addr) {
+				sockets["socket:["+words[inode]+"]"] = uint16(port)
 			}
 		}
 		f.Close()
@@ -70,26 +90,14 @@ func listeningSockets(at netip.AddrPort) (sockets []string) {
 
 // overlaps reports whether a socket's local address, as /proc/net/tcp prints it, covers at or is
 // covered by it. The address has words of 32 bits in host byte order.
-func overlaps(local string, at netip.AddrPort) bool {
-	text, samePort := strings.CutSuffix(local, fmt.Sprintf(":%04X", at.Port()))
-	b, err := hex.DecodeString(text)
-	if !samePort || err != nil {
+func overlaps(local string, at netip.Addr) bool {
+	b, err := hex.DecodeString(local)
+	if err != nil {
 		return false
 	}
 	for i := 0; i+4 <= len(b); i += 4 {
 		binary.NativeEndian.PutUint32(b[i:], binary.BigEndian.Uint32(b[i:]))
 	}
 	a, _ := netip.AddrFromSlice(b)
-	return a.Unmap().IsUnspecified() || at.Addr().IsUnspecified() || a.Unmap() == at.Addr().Unmap().WithZone("")
-}
-
-// processOfSocket returns the id of a process that has the socket open.
-func processOfSocket(socket string) string {
-	all, _ := filepath.Glob("/proc/[0-9]*/fd/*")
-	for _, name := range all {
-		if to, err := os.Readlink(name); err == nil && to == socket {
-			return strings.Split(name, "/")[2]
-		}
-	}
-	return ""
+	return a.Unmap().IsUnspecified() || at.IsUnspecified() || a.Unmap() == at.Unmap().WithZone("")
 }

@@ -5,4 +5,4 @@ package preflight
 import "net/netip"
 
 // PortOwner finds no owner on this system.
-func PortOwner(netip.AddrPort) error { return nil }
+func PortOwner(netip.AddrPort, ...uint16) error { return nil }

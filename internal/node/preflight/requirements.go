@@ -106,7 +106,7 @@ func missingForService(l *config.Local, who *privileges.User, s *state.Service) 
 			addProblem(state.OptListen, err)
 		} else if s.Protocol == state.TCP && (!s.Listen.Bare() || len(l.Virtual()) == 0) {
 			// Only a warning: the other program may be stopped just before pen starts.
-			if err := PortOwner(s.Listen.Addr); err != nil {
+			if err := PortOwner(s.Listen.Addr, slices.Collect(s.FurtherPorts.All())...); err != nil {
 				all = append(all, config.Problem{Service: s.Name, Keyword: state.OptListen.String(), Err: fmt.Errorf("listen: %w", err), Warning: true})
 			}
 		}

@@ -34,7 +34,7 @@ func localPortProblems(_ *subject, s *state.Service) []config.Problem {
 
 // fileLimitProblems checks that the process can have the descriptors for all connections.
 func fileLimitProblems(c *subject) []config.Problem {
-	if err := c.FileLimit(c.view); err != nil {
+	if err := c.FileLimit(c.local, c.view); err != nil {
 		return []config.Problem{{Service: state.DefaultService, Keyword: "conn_max", Err: err}}
 	}
 	return nil

@@ -57,7 +57,7 @@ func Needed(l *config.Local, v *state.View) capabilities {
 	// Settings are replicated: another node may change a listener at any time, and this node must
 	// then bind it. The control port is bound once, before privileges are dropped.
 	from := unprivilegedPorts()
-	if slices.ContainsFunc(v.Services, func(s *state.Service) bool { return needsRoot(s.Listen, from) }) {
+	if slices.ContainsFunc(v.Services, func(s *state.Service) bool { return needsRoot(s, from) }) {
 		c = append(c, capability{cap.NET_BIND_SERVICE, "listen"})
 	}
 	return c
@@ -100,9 +100,9 @@ func rawCapabilities(v *state.View) capabilities {
 	return nil
 }
 
-// needsRoot reports whether l has a port below from, the first unprivileged one.
-func needsRoot(l state.Listen, from int) bool {
-	return l.Addr.IsValid() && isLowPort(l.Addr.Port(), from)
+// needsRoot reports whether s has a port below from, the first unprivileged one.
+func needsRoot(s *state.Service, from int) bool {
+	return s.Listen.Addr.IsValid() && isLowPort(s.LowestPort(), from)
 }
 
 func isLowPort(port uint16, from int) bool { return port != 0 && int(port) < from }
@@ -110,7 +110,7 @@ func isLowPort(port uint16, from int) bool { return port != 0 && int(port) < fro
 // ExplainLowPort adds to an error of the listeners which capability they lack.
 func ExplainLowPort(v *state.View, err error) error {
 	from := unprivilegedPorts()
-	if !errors.Is(err, unix.EACCES) || !slices.ContainsFunc(v.Services, func(s *state.Service) bool { return needsRoot(s.Listen, from) }) {
+	if !errors.Is(err, unix.EACCES) || !slices.ContainsFunc(v.Services, func(s *state.Service) bool { return needsRoot(s, from) }) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", err, lowPortError(from))

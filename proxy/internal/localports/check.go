@@ -3,6 +3,8 @@ package localports
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"pen/state"
 )
@@ -24,6 +26,12 @@ func (r *Range) check(sv *state.Service, timestamps bool) (listener, connections
 	port := uint64(sv.Listen.Addr.Port())
 	if sv.Listen.Path() == "" && r.low < defaultPortLow && r.low <= port && port <= r.high && !parsePortList(r.text[1])[port] {
 		listener = fmt.Errorf("this machine gives port %d to connections, too, and it may be taken when pen starts: add it to net.ipv4.ip_local_reserved_ports", port)
+	}
+	if sv.HasSeveralPorts() { // one port is seldom taken, one of many soon is
+		if shared := state.PortsOf(slices.Collect(sv.ListenPorts())).Filter(r.IsUsable); shared.Len() > 0 {
+			listener = fmt.Errorf("this machine gives these ports to connections, too, and one may be taken when pen opens them: add %s to net.ipv4.ip_local_reserved_ports",
+				strings.Join(shared.Words(), ","))
+		}
 	}
 	switch flows := r.Count - r.Count/ReservedShare; {
 	case sv.Protocol == state.UDP && sv.ConnMax > flows && r.Count > 0:
