@@ -151,3 +151,24 @@ func TestReplicationIsNeverDelayedAsALocalTableIs(t *testing.T) {
 		}, roundRobin(wasLocal))
 	}
 }
+
+func TestAClientThatWaitsForALocalBatchKeepsItsCountsAndTime(t *testing.T) {
+	inSite(t, 6, func(s *site) {
+		s.burst(0, localBusy)
+		var last state.Time
+		for range 3 {
+			s.sleep(time.Second)
+			last = present()
+			for range 2 {
+				_, slot := s.holder.Record(clientN(0), last)
+				s.holder.CountTraffic(clientN(0), slot, 10, 1)
+			}
+		}
+		for _, when := range []string{"before", "after"} {
+			if c, _ := s.holder.Find(clientN(0), present()); c.Connects != 7 || c.Sent != 60 || c.Received != 6 || c.Used/1000 != last/1000 {
+				s.t.Errorf("%s the batch: got %+v, want 7 connects, 60 and 6 bytes, and the time %d", when, c, last)
+			}
+			s.sleep(localPause)
+		}
+	}, roundRobin(true))
+}
