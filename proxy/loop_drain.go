@@ -141,5 +141,5 @@ func (l *loop) serverSideOf(c *conn) inet.Flow {
 	if !fl.source.IsValid() {
 		fl.source = plainAddrPort(sock.LocalAddr(c.half[serverSide].fd))
 	}
-	return inet.Flow{Local: fl.source, Remote: plainAddrPort(c.server.Addr()), UDP: true}
+	return inet.Flow{Local: fl.source, Remote: plainAddrPort(l.serverAddr(c, c.server)), UDP: true}
 }

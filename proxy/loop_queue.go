@@ -15,7 +15,7 @@ func (l *loop) enqueue(c *conn) bool {
 		return true
 	}
 	index, gen := c.index, h.gen
-	w := &backend.Waiter{}
+	w := &backend.Waiter{ListenerPort: l.listenerPort(c)}
 	if c.selection.IsByKey() {
 		w.Key = l.http.at(index).plan.key()
 	}

@@ -13,7 +13,7 @@ import (
 // dialPlanFor says from where c connects to v. A connection that cannot survive has no use for a
 // virtual address.
 func (l *loop) dialPlanFor(c *conn, v *backend.Server, settings *state.Settings) dialPlan {
-	p := dialPlan{server: v, to: v.Addr(), source: settings.Source, udp: c.phase == phaseFlow, survives: settings.Survive}
+	p := dialPlan{server: v, to: l.serverAddr(c, v), source: settings.Source, udp: c.phase == phaseFlow, survives: settings.Survive}
 	if p.udp && l.flows.at(c.index).dns {
 		p.survives, p.randomPort = false, true
 	}

@@ -287,7 +287,10 @@ func serviceRow(line string) (object, bool) {
 	if m[2] == "-" {
 		o["listen"] = nil
 	}
-	return pairs(m[3], o), true
+	if pairs(m[3], o); o["further_ports"] != nil {
+		o["further_ports"] = fmt.Sprint(o["further_ports"]) // a text, even if it is one port
+	}
+	return o, true
 }
 
 var (

@@ -111,6 +111,10 @@ func (h *Handler) serviceMetrics(from statsSource, v *state.Service, clients cli
 		m.Counter("connections_idle_timeout", s.IdledOut, "Connections reset by idle_timeout, except HTTP connections between requests.")
 	}
 	m.Counter("failovers", s.Failovers, "Failed connects after which another server was tried.")
+	if v.HasSeveralPorts() {
+		m.Gauge("ports", 1+v.FurtherPorts.Len(), "Ports on which the service listens, if there are several.")
+		m.Counter("further_port_failures", s.FurtherFailures, "Failed connects and flows at ports that say nothing about the server, such as closed data ports.")
+	}
 	m.Counter("connections_paused", s.Paused, "Clients that have waited for a failed server: the last one, or with retries their own.")
 	m.Counter("retries_limited", s.RetriesLimited, "Times that retries paused a quarter of conn_max within a second; further clients are moved.")
 	if v.Transparent {

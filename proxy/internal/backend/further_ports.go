@@ -1,0 +1,136 @@
+package backend
+
+import (
+	"net/netip"
+	"slices"
+
+	"pen/internal/base/inet"
+	"pen/state"
+)
+
+// A server with SamePort has one port that shows whether it is up: that of its checks, or else the
+// service's first. All others are its further ports, and are often closed, as those of FTP are between
+// two transfers. What happens there is no evidence about the server. Nor is another server a substitute:
+// its port of that number may be waiting for somebody else.
+//
+// In this file, port is that of the client's listener, or 0 in a service with only one.
+
+// IsFurther reports whether a client reaches v at a further port. Such an attempt has its own
+// accounting, see ConnectingFurther.
+func (s *Service) IsFurther(v *Server, port uint16) bool {
+	return s.config.Load().isFurther(v, port)
+}
+
+func (cfg *serviceConfig) isFurther(v *Server, port uint16) bool {
+	if srv := cfg.Server(v.index); port == 0 || srv == nil || !srv.SamePort {
+		return false
+	}
+	return port != v.addr.Port() || cfg.check != nil && cfg.hasPortForChecks(v)
+}
+
+// hasFurtherPorts reports whether a regular server has any.
+func (cfg *serviceConfig) hasFurtherPorts() bool {
+	return cfg.HasSeveralPorts() && slices.ContainsFunc(cfg.Servers, func(v state.Server) bool { return v.SamePort })
+}
+
+// NextAt is Next for the client of a port.
+func (s *Service) NextAt(port uint16, sel *Selection, client netip.Addr, now state.Time) (v *Server, mustWait bool) {
+	if port != 0 {
+		cfg, client := s.config.Load(), inet.Canonical(client)
+		if sel.stage == awaitingAny && cfg.hasUnmarkedFor(client, now) { // as Next would
+			s.startOver(sel, client, now)
+		}
+		switch v, pinned := s.nextPinned(cfg, port, sel, client, now); {
+		case v != nil:
+			return v, false
+		case pinned && sel.stage == chosen && sel.refusal == RefusedServers && cfg.Queue.Places > 0:
+			return nil, true
+		case pinned:
+			s.endPinned(sel, client)
+			return nil, false
+		}
+	}
+	return s.Next(sel, client, now)
+}
+
+// NextNowAt is NextNow for the client of a port.
+func (s *Service) NextNowAt(port uint16, sel *Selection, client netip.Addr, now state.Time) (*Server, bool) {
+	v, pinned := s.nextPinned(s.config.Load(), port, sel, inet.Canonical(client), now)
+	switch {
+	case !pinned:
+		return s.NextNow(sel, client, now)
+	case v == nil:
+		s.endPinned(sel, inet.Canonical(client))
+	}
+	return v, v != nil
+}
+
+// nextPinned reports whether the client may get no other server than sel.index: it has just failed at a
+// further port of that server, or would use one of its own server. In the second case it reserves a
+// connection, unless the server is full.
+func (s *Service) nextPinned(cfg *serviceConfig, port uint16, sel *Selection, client netip.Addr, now state.Time) (v *Server, pinned bool) {
+	slot := cfg.slot(int(sel.index))
+	switch {
+	case sel.EndedAtFurtherPort():
+		return nil, true
+	case slot == nil || !cfg.isFurther(slot.server, port):
+		return nil, false
+	case sel.refusal == RefusedPorts: // see NoLocalPort
+		sel.stage = endedFurther
+		return nil, true
+	case sel.stage != chosen || !sel.isAtHome():
+		return nil, false
+	}
+	trial := *sel
+	trial.sawFull = false
+	trial.advance(cfg)
+	if !cfg.tryReserve(slot, &trial, client, now, noHangFilter) {
+		sel.sawFull = trial.sawFull
+		return nil, trial.sawFull
+	}
+	*sel = trial
+	return s.attempt(cfg, sel, slot.server, now), true
+}
+
+// endPinned ends the selection of a client that cannot have its only server. A closed port is no
+// refusal by this node.
+func (s *Service) endPinned(sel *Selection, client netip.Addr) {
+	if !sel.EndedAtFurtherPort() || sel.refusal != RefusedServers {
+		s.countRefusal(sel.refusal, client)
+	}
+	sel.stage = endedFurther
+}
+
+// EndedAtFurtherPort reports whether the client has no server because it must not try another.
+func (sel *Selection) EndedAtFurtherPort() bool { return sel.stage == endedFurther }
+
+// ConnectingFurther is Connecting for a further port. The attempt ends with ConnectedFurther,
+// FailedFurther or Cancel. A client that has another server keeps it until the connect succeeds.
+func (s *Service) ConnectingFurther(sel *Selection, v *Server, client netip.Addr, now state.Time) {
+	v.attempts.Add(1)
+	if sel.remembered == state.None {
+		s.assign(sel, v, client, now)
+	}
+}
+
+// ConnectedFurther is Connected, and FlowPlaced, for a further port.
+func (s *Service) ConnectedFurther(sel *Selection, v *Server, client netip.Addr, now state.Time) {
+	if sel.remembered != state.None {
+		s.assign(sel, v, client, now)
+	}
+	s.attemptDone(v)
+	s.serveQueue(maxQueueScan)
+}
+
+// FailedFurther is Failed for a further port. It blames nobody, and no other server follows.
+func (s *Service) FailedFurther(sel *Selection, v *Server) {
+	s.Cancel(v)
+	s.CountFurtherFailure()
+	sel.stage = endedFurther
+}
+
+// CountFurtherFailure counts a connect or a flow that has failed at a further port.
+func (s *Service) CountFurtherFailure() { s.furtherFailures.Add(1) }
+
+// FurtherFailures returns that count.
+func (s *Service) FurtherFailures() uint64 { return s.furtherFailures.Load() }

@@ -1,0 +1,59 @@
+package proxy
+
+import (
+	"net/netip"
+
+	"pen/proxy/internal/backend"
+)
+
+// backend/further_ports.go says what a further port is.
+
+// listenerOf returns the listener of c's client, or nil.
+func (l *loop) listenerOf(c *conn) *listener {
+	if c.phase == phaseFlow {
+		return l.flows.at(c.index).listener
+	}
+	return l.conns.arrival(c).listener
+}
+
+// listenerPort returns the port that c's client has used, if its service has several; otherwise 0. The
+// pool knows one port for each server, so it is 0 with HTTP too.
+func (l *loop) listenerPort(c *conn) uint16 {
+	if !c.frontend.settings.Load().HasSeveralPorts() || c.half[clientSide].is(speaksHTTP) || l.listenerOf(c) == nil {
+		return 0
+	}
+	return l.listenerOf(c).bound.Port()
+}
+
+// choosePort decides at which port c reaches v. That holds for the connection, whatever becomes of the settings.
+func (l *loop) choosePort(c *conn, v *backend.Server) {
+	u, port := &c.half[serverSide], l.listenerPort(c)
+	if port != 0 && c.frontend.backend.IsFurther(v, port) {
+		u.flags |= atFurtherPort
+	} else {
+		u.flags, port = u.flags&^atFurtherPort, 0
+	}
+	if a := l.accessInfos.at(c.index); a != nil {
+		a.furtherPort = port
+	}
+}
+
+// isAtFurtherPort reports what choosePort has decided.
+func (c *conn) isAtFurtherPort() bool { return c.half[serverSide].is(atFurtherPort) }
+
+// serverAddr returns the address at which c reaches v.
+func (l *loop) serverAddr(c *conn, v *backend.Server) netip.AddrPort {
+	if !c.isAtFurtherPort() {
+		return v.Addr()
+	}
+	return netip.AddrPortFrom(v.Addr().Addr(), l.listenerOf(c).bound.Port())
+}
+
+// recordFailure ends c's attempt on v, whose connect has failed.
+func (l *loop) recordFailure(c *conn, v *backend.Server, err error) {
+	if c.isAtFurtherPort() {
+		c.frontend.backend.FailedFurther(&c.selection, v)
+	} else {
+		c.frontend.backend.Failed(v, err, l.stateTime)
+	}
+}
