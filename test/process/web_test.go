@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -187,9 +188,11 @@ func TestPageAgreesWithPenctl(t *testing.T) {
 	compareServers(t, shown, listed)
 	var row, code string
 	page.look(`return document.querySelector("article td.how").innerText`, &row)
-	contains(t, "a server's state", row, "no health check")
+	contains(t, "a server's state", row, "not checked")
+	page.look(`return document.querySelector("article td.how .state").className`, &row)
+	contains(t, "the colour of a server without a check", row, "unchecked")
 	page.look(`return document.querySelector("#rows tr").innerText`, &row)
-	contains(t, "the service's row", row, "served by 1 of 3 servers", ": failed", ": drain")
+	contains(t, "the service's row", row, "served by 1 of 3 servers", ": no check", ": failed", ": drain")
 	page.look(`const e = el("p", "");
 		showAdvice(e, {fix: "on a: systemctl status pen; penctl cluster diff a shows it, then penctl reload on each"});
 		return [...e.children].map((c) => c.textContent).join("|")`, &code)
@@ -246,6 +249,46 @@ redirect to https://new.test 301
 		page.look(`const e = document.querySelector("article td.who"); return e.scrollWidth > e.clientWidth`, &overflows)
 		if overflows {
 			t.Error("a long name runs out of its cell")
+		}
+	})
+}
+
+// Anybody may be able to read the page, so it must not tell how to get round a protection.
+func TestPageShowsPortsAndProtectedPaths(t *testing.T) {
+	t.Parallel()
+	d, port, further := place(t), strconv.Itoa(rig.NewPort(t)), strconv.Itoa(rig.NewPort(t))
+	d.start("--web", port, "-F", rig.WriteFile(t, d.dir, "site.conf", "listen "+d.block.Listen()+" "+further+`
+http
+health http /alive
+server a `+d.backendAddr(0)+`
+server b `+d.backendAddr(1)+`
+acl secret-list permit 192.0.2.0/24
+path /.git deny
+path /staff client_acl secret-list
+path /login request_rate 10/60
+auth basic `+rig.WriteFile(t, d.dir, "secret-users", "")+` except /secret-hook
+`))
+	reply := d.ask("facts")
+	var n facts.Node
+	if err := json.Unmarshal([]byte(reply), &n); err != nil {
+		t.Fatal(err)
+	}
+	want := []facts.ProtectedPath{{Path: "/", Access: facts.PathSignIn}, {Path: "/.git", Access: facts.PathClosed}, {Path: "/staff", Access: facts.PathListedClients}}
+	if got := n.Services[0].ProtectedPaths; !slices.Equal(got, want) || strings.Contains(reply, "secret") {
+		t.Errorf("got %v, want %v and no secret, in\n%s", got, want, reply)
+	}
+
+	t.Run("browser", func(t *testing.T) {
+		page := newBrowser(t)
+		page.do("POST", "/url", map[string]string{"url": "http://127.0.0.1:" + port + "/"}, nil)
+		var text string
+		rig.Eventually(rig.Patience, func() bool {
+			page.look(`return $("services").innerText`, &text)
+			return strings.Contains(text, "Paths")
+		})
+		contains(t, "the page", text, ", "+further+" http", "all paths: needs a sign-in", "/.git: closed", "/staff: listed clients only")
+		if strings.Count(text, "http /alive") != 1 || strings.Contains(text, "not checked") {
+			t.Errorf("want the check named once, and both servers checked:\n%s", text)
 		}
 	})
 }

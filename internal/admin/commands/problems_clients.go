@@ -62,7 +62,7 @@ func clientProblem(s *facts.Service) (p facts.Problem, found bool) {
 func addSettingFacts(f *facts.Service, v *state.View, s *state.Service) {
 	f.Responds, f.Routes, f.RouteStatuses = int(s.HTTP.Respond), map[string]string{}, map[string]int{}
 	f.DeniesAll = (s.HasServers() || len(s.Routes) > 0) && s.Abuse == nil && v.DeniesAll(s.ClientACL)
-	f.Maintenance = maintenanceText(v, s)
+	f.Maintenance, f.ProtectedPaths = maintenanceText(v, s), protectedPaths(s.Restrictions)
 	for pattern, route := range s.Routes {
 		f.Routes[pattern] = route.To
 		if to := v.Service(route.To); to != nil && to.HTTP.AnswersAll() {

@@ -65,11 +65,16 @@ function bytesPerSecond(n) {
 
 const colours = { ok: "good", warning: "warn", critical: "bad" };
 const serviceColour = (s) => (s.maintenance && s.level !== "critical" ? "planned" : colours[s.level]);
-const serverColour = ({ condition: c, presumed_role }) => (c.state === "up" || c.replica || presumed_role ? "good" : c.state === "failed" || c.state === "silent" ? "bad" : "warn");
+// Green says that a check has passed. Of a server without one, pen knows only that no client has failed.
+const hasNoCheck = (v) => v.condition.state === "up" && v.check === "none";
+const checkedColour = ({ condition: c, presumed_role }) => (c.state === "up" || c.replica || presumed_role ? "good" : c.state === "failed" || c.state === "silent" ? "bad" : "warn");
+const serverColour = (v) => (hasNoCheck(v) ? "unchecked" : v.condition.unchecked ? "warn" : checkedColour(v));
 const serverText = (v) => (v.passes_in ? `${v.presumed_role}, up in ${v.passes_in}` : v.presumed_role ? `presumed ${v.presumed_role}: ${v.condition.why.replaceAll("_", " ")}` : v.text);
-const checkText = (v) => (!v.check ? "" : v.check === "none" ? "no health check" : `check: ${v.check}${v.check_port ? ` on port ${v.check_port}` : ""}`);
+const onPort = (port) => (port ? ` on port ${port}` : "");
+const sharesCheckPort = (s) => s.servers.every((v) => v.check_port === s.servers[0].check_port);
+const checkNote = (v, s) => (hasNoCheck(v) ? "not checked" : v.check_port && !sharesCheckPort(s) ? "checked" + onPort(v.check_port) : "");
 const serviceName = (s) => (s.name === "default" ? "Default service" : s.name);
-const listener = (s) => `${s.listen || "no listener,"} ${s.scheme}`;
+const listener = (s) => `${[s.listen || "no listener,", ...(s.further_ports ?? [])].join(", ")} ${s.scheme}`;
 
 function markErrors(e, requests) {
   e.classList.toggle("some", requests?.error_share > 0);
@@ -267,7 +272,7 @@ function showRow(row, s) {
   showLabels(servers, s.servers.map((v) => {
     const { state, replica, unchecked } = v.condition;
     const doubt = state === "up" && (v.requests?.error_share > 0.5 ? "errors" : v.slow ? "slow" : unchecked && "unchecked");
-    const note = doubt || v.presumed_role || (replica ? "replica" : state !== "up" ? state : v.backup && "backup");
+    const note = doubt || v.presumed_role || (replica ? "replica" : state !== "up" ? state : v.backup ? "backup" : hasNoCheck(v) && "no check");
     return [(v.name || v.address) + (note ? ": " + note : ""), doubt ? "warn" : serverColour(v)];
   }), 8);
   tell(connections, count(s.connections));
@@ -289,10 +294,21 @@ function routeLabel(s, pattern) {
   return [`${pattern} → ${s.routes[pattern]}${status ? ` (status ${status})` : ""}`, ""];
 }
 
+// checkLabels returns the one check that all servers of a service have, if the holder reports it.
+function checkLabels(s) {
+  const [v] = s.servers;
+  return v?.check ? [[v.check + onPort(sharesCheckPort(s) && v.check_port), ""]] : [];
+}
+
+const accessWords = { closed: "closed", listed_clients: "listed clients only", sign_in: "needs a sign-in" };
+const pathLabel = ({ path, access }) => [`${path === "/" ? "all paths" : path}: ${accessWords[access] ?? access}`, ""];
+
 function showSetup(e, s, n) {
   const groups = [
+    ["Health check", checkLabels(s)],
     ["Certificates", [s.certificates ?? [], s.file_certificate ?? []].flat().map((c) => certificateLabel(c, n.time))],
     ["Routes", Object.keys(s.routes ?? {}).map((pattern) => routeLabel(s, pattern))],
+    ["Paths", (s.protected_paths ?? []).map(pathLabel)],
   ].filter(([, labels]) => labels.length);
   list(e, groups, ([title]) => title, ([title]) => el("div", "", el("dt", "", title), el("dd", "labels")), (d, [, labels]) => showLabels(d.children[1], labels, 20));
 }
@@ -389,13 +405,13 @@ function showServer(row, v, s, n, top) {
   const [who, how, connections, time, errors, fresh, traffic, failures, picture] = row.children;
   const h = seriesOf(s.name, v.number);
   const colour = serverColour(v);
-  paint(row, colour === "good" ? "sound" : "");
+  paint(row, colour === "good" || colour === "unchecked" ? "sound" : "");
   tell(who.children[0], v.name || v.address || v.number);
   tell(who.children[1], [v.backup && " backup", v.weight && ` weight ${v.weight}`, v.priority && ` prio ${v.priority}`].filter(Boolean).join(","));
   tell(who.children[2], v.name ? v.address : `server ${v.number}`);
   tell(how.children[0], serverText(v));
   paint(how.children[0], "state " + colour);
-  tell(how.children[1], checkText(v));
+  tell(how.children[1], checkNote(v, s));
   tell(connections, v.connections_max ? `${count(v.connections)} of ${count(v.connections_max)}` : count(v.connections));
   tell(time, s.requests ? responseTime(v.requests) : duration(v.first_byte_us / 1000 || v.first_byte_ms || null));
   time.classList.toggle("slow", Boolean(v.slow));
