@@ -344,8 +344,17 @@ func TestAStandbyIsSilentOnEveryPort(t *testing.T) {
 			t.Errorf("port %d: got %v, %v; want no answer", port, c, err)
 		}
 	}
-	s.SetMode(Serving)
-	s.gets(onB, halfPort, "B")
+	for _, mode := range []Mode{Standby, Suspended, Standby} {
+		s.SetMode(mode)
+		ln := s.frontend("").listenersInUse()[1]
+		ln.mu.Lock()
+		if ln.registered != (mode == Standby) {
+			t.Errorf("mode %d: a further port is watched: %t", mode, ln.registered)
+		}
+		ln.mu.Unlock()
+		s.SetMode(Serving)
+		s.gets(onB, halfPort, "B")
+	}
 	if got := len(s.ListeningPorts()); got != 4 {
 		t.Errorf("a move would forward %d ports, want 4", got)
 	}

@@ -91,7 +91,7 @@ func (ln *listener) applyStandby(e *engine) {
 	var err sock.Errno
 	if !ln.retired.Load() {
 		filter := e.filterFor(ln)
-		if filter.Is(sock.DropAll) || e.awaitsService(ln) {
+		if filter.Is(sock.DropAll) && !e.keepsWatching(ln) || e.awaitsService(ln) {
 			ln.unregister(e)
 		}
 		if err = ln.dropInKernel(filter); err != 0 && len(filter.Addrs) > 0 {
@@ -104,6 +104,12 @@ func (ln *listener) applyStandby(e *engine) {
 	}
 	ln.suspended.Store(false) // capacity may have been freed
 	ln.register(e)
+}
+
+// keepsWatching reports whether ln stays in the epoll sets although it drops all packets. That spares a
+// takeover a system call for each port and loop. A suspended node must leave its backlogs alone.
+func (e *engine) keepsWatching(ln *listener) bool {
+	return ln.further && !e.suspended.Load() && !e.stopped.Load()
 }
 
 // filterFor returns the filter that ln needs in the engine's mode. A draining node opens a flow
