@@ -16,6 +16,7 @@ import (
 
 	"pen/proxy/internal/backend"
 	"pen/state"
+	"pen/test/tier"
 )
 
 // The ports of portsRig. Both servers have firstPort and openPort, and only the second has halfPort.
@@ -358,6 +359,18 @@ func TestAStandbyIsSilentOnEveryPort(t *testing.T) {
 	if got := len(s.ListeningPorts()); got != 4 {
 		t.Errorf("a move would forward %d ports, want 4", got)
 	}
+}
+
+func TestTransparentAtAFurtherPort(t *testing.T) {
+	tier.NeedRoot(t)
+	needNativeSockets(t)
+	s := newPortsRig(t, Options{}, false)
+	s.set(state.OptTransparent, state.Bool(true))
+	startServer(t, hostAt(hostB, closedPort).String(), func(c duplex) {
+		c.Read(make([]byte, 1))
+		io.WriteString(c, addrPortOf(c.RemoteAddr()).Addr().String())
+	})
+	s.expect(s.send(onB, closedPort), hostAt(onB, 0).Addr().String())
 }
 
 func TestRecordsNameTheFurtherPort(t *testing.T) {
