@@ -9,11 +9,12 @@ import (
 	"pen/state"
 )
 
-// listener is one address and port of a bind line.
+// listener is where one service waits for clients.
 type listener struct {
 	from    *statement
 	listen  string
 	port    int
+	further state.Ports // see joinPorts
 	tls     bool
 	proxied bool // clients send a PROXY header
 	v6only  bool
@@ -23,27 +24,98 @@ type listener struct {
 // bind notes a line; it is read when its section is used.
 func (p *proxy) bind(s *statement) { p.binds = append(p.binds, s) }
 
-// listeners are all places where a section waits for clients.
-func (p *proxy) listeners() (all []listener) {
+// boundRange is one address of a bind line, with the ports from that of its listener to last.
+type boundRange struct {
+	listener
+	host string // empty for a Unix socket
+	last int
+}
+
+// at returns the listener for one port of the range.
+func (r *boundRange) at(port int) listener {
+	l := r.listener
+	if r.host != "" {
+		l.listen, l.port = fmt.Sprintf("%s:%d", r.host, port), port
+	}
+	return l
+}
+
+// ranges reads the bind lines of a section.
+func (p *proxy) ranges() (all []boundRange) {
 	for _, s := range p.binds {
 		p.h.markTranslated(s.at)
 		if len(s.words) < 2 {
 			p.h.notes.mistake(s.pos(0), "bind without an address")
 			continue
 		}
-		options := p.bindOptions(s)
+		options, v6only := p.bindOptions(s), strings.Contains(s.text(2), "v6only")
 		for address := range strings.SplitSeq(s.arg(1), ",") {
-			for _, l := range p.addresses(s, address) {
-				l.from, l.tls, l.proxied, l.lines = s, options.tls, options.proxied, options.lines
-				l.v6only = strings.HasPrefix(l.listen, ":::") && strings.Contains(s.text(2), "v6only")
-				all = append(all, l)
-			}
-			if len(all) > state.MaxServices { // of the rest none would be taken
-				break
+			if r, ok := p.address(s, address); ok {
+				r.from, r.tls, r.proxied, r.lines = s, options.tls, options.proxied, options.lines
+				r.v6only = r.host == "::" && v6only
+				all = append(all, r)
 			}
 		}
 	}
-	all = p.joinFamilies(all)
+	return all
+}
+
+// address reads one address of a bind line, and reports whether pen can listen there.
+func (p *proxy) address(s *statement, text string) (r boundRange, ok bool) {
+	host, port, ok := splitAddress(text)
+	switch {
+	case !ok:
+		p.h.notes.add(danger, s.at, s.subject(2), "pen listens only on TCP ports, UDP ports and Unix sockets")
+		return r, false
+	case strings.HasPrefix(host, "/"):
+		r.listen = host
+		return r, true
+	case strings.Contains(text, "6@") && (host == "" || host == "*"):
+		host = "::"
+	case host == "" || host == "0.0.0.0":
+		host = "*"
+	}
+	first, last, err := parsePorts(port)
+	if err != nil {
+		p.h.notes.mistake(s.pos(1), "bind %s: %v", text, err)
+		return r, false
+	}
+	r.host, r.port, r.last = host, first, last
+	return r, true
+}
+
+// eachPort makes a listener of each port of the ranges.
+func (p *proxy) eachPort(ranges []boundRange) (all []listener) {
+	for i, r := range ranges {
+		switch s := r.from; {
+		case len(all) > state.MaxServices && s == ranges[i-1].from: // of the rest none would be taken
+		case r.last-r.port >= state.MaxServices:
+			p.h.notes.add(danger, s.at, s.subject(2), fmt.Sprintf("each port is a service, and the limit is %d services: `dsr_if` with `listen ADDRESS` forwards all ports", state.MaxServices))
+			p.h.notes.add(needless, s.at, s.subject(2), fmt.Sprintf("`listen FIRST-LAST` gives one service up to %d ports, if they can share all settings and limits", state.MaxPorts))
+		default:
+			for port := r.port; port <= r.last; port++ {
+				all = append(all, r.at(port))
+			}
+		}
+	}
+	return p.joinFamilies(all)
+}
+
+// joinFamilies makes one listener of those on all IPv4 and on all IPv6 addresses, and reports
+// those that are left for IPv6 alone.
+func (p *proxy) joinFamilies(all []listener) []listener {
+	for i := 0; i < len(all); i++ {
+		port, isAny := strings.CutPrefix(all[i].listen, "*:")
+		six := slices.IndexFunc(all, func(l listener) bool { return l.listen == ":::"+port })
+		if isAny && six >= 0 && all[six].tls == all[i].tls && all[six].further == all[i].further {
+			first, second := &all[min(i, six)], &all[max(i, six)]
+			if !first.hasOptionsOf(second) {
+				p.h.notes.add(blocking, second.from.at, "bind "+second.listen, fmt.Sprintf("IPv4 and IPv6 are one service, with the options of line %d", first.from.at.Line))
+			}
+			first.listen, first.v6only = ":::"+port, false
+			all = slices.Delete(all, max(i, six), max(i, six)+1)
+		}
+	}
 	for _, l := range all {
 		if l.v6only {
 			p.h.notes.add(blocking, l.from.at, "v6only", "::: also accepts IPv4 clients: name an IPv6 address in `listen`")
@@ -52,51 +124,8 @@ func (p *proxy) listeners() (all []listener) {
 	return all
 }
 
-// addresses reads one address, with as many ports as it has.
-func (p *proxy) addresses(s *statement, text string) (all []listener) {
-	host, port, ok := splitAddress(text)
-	switch {
-	case !ok:
-		p.h.notes.add(danger, s.at, s.subject(2), "pen listens only on TCP ports, UDP ports and Unix sockets")
-		return nil
-	case strings.HasPrefix(host, "/"):
-		return []listener{{listen: host}}
-	case strings.Contains(text, "6@") && (host == "" || host == "*"):
-		host = "::"
-	case host == "" || host == "0.0.0.0":
-		host = "*"
-	}
-	first, last, err := parsePorts(port)
-	if err != nil {
-		at := s.pos(1)
-		p.h.notes.mistake(at, "bind %s: %v", text, err)
-		return nil
-	}
-	if last-first >= state.MaxServices {
-		p.h.notes.add(danger, s.at, s.subject(2), fmt.Sprintf("each port is a service, and the limit is %d services: `dsr_if` with `listen ADDRESS` forwards all ports", state.MaxServices))
-		return nil
-	}
-	for n := first; n <= last; n++ {
-		all = append(all, listener{listen: fmt.Sprintf("%s:%d", host, n), port: n})
-	}
-	return all
-}
-
-// joinFamilies makes one listener of those on all IPv4 and on all IPv6 addresses.
-func (p *proxy) joinFamilies(all []listener) []listener {
-	for i := 0; i < len(all); i++ {
-		port, isAny := strings.CutPrefix(all[i].listen, "*:")
-		six := slices.IndexFunc(all, func(l listener) bool { return l.listen == ":::"+port })
-		if isAny && six >= 0 && all[six].tls == all[i].tls {
-			first, second := &all[min(i, six)], &all[max(i, six)]
-			if first.proxied != second.proxied || !slices.EqualFunc(first.lines, second.lines, func(a, b line) bool { return slices.Equal(a.words, b.words) }) {
-				p.h.notes.add(blocking, second.from.at, "bind "+second.listen, fmt.Sprintf("IPv4 and IPv6 are one service, with the options of line %d", first.from.at.Line))
-			}
-			first.listen, first.v6only = ":::"+port, false
-			all = slices.Delete(all, max(i, six), max(i, six)+1)
-		}
-	}
-	return all
+func (l *listener) hasOptionsOf(other *listener) bool {
+	return l.tls == other.tls && l.proxied == other.proxied && slices.EqualFunc(l.lines, other.lines, func(a, b line) bool { return slices.Equal(a.words, b.words) })
 }
 
 // bindSettings are the options of a bind line in terms of pen.
@@ -149,7 +178,7 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 			b.lines = append(b.lines, h.ciphers(s.at, value)...)
 		case "ssl-min-ver", "ssl-max-ver", "no-tlsv12", "force-tlsv13", "no-tlsv13", "force-tlsv12", "force-tlsv11", "force-tlsv10", "force-sslv3":
 			b.lines = append(b.lines, h.tlsVersions(s.at, option, value)...)
-		case "v6only": // see listeners
+		case "v6only": // see joinFamilies
 		case "accept-proxy":
 			b.proxied = true
 		case "backlog":

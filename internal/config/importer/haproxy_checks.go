@@ -49,6 +49,7 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 	}
 	b := servers[first]
 	c := check{at: b.at, words: []string{"tcp"}, tls: b.checkTLS || b.tls && b.checkPort == 0}
+	c.wrapped = slices.ContainsFunc(servers, func(b backendServer) bool { return (b.tls || b.proxyOut != "") && b.checksAt() == 0 })
 	for _, o := range servers {
 		if o.checked && (o.interval != b.interval || o.fastInterval != b.fastInterval || o.rise != b.rise || o.fall != b.fall) {
 			h.notes.add(missing, o.at, "inter, rise, fall", checkedAlike)
@@ -293,7 +294,7 @@ func (h *haproxy) checkTiming(c *check, back *proxy, b backendServer) {
 	c.timeout = c.interval // as in haproxy without `timeout check`
 	if from := back.get("timeout check"); from != nil {
 		c.timeout = seconds(from, from.arg(2))
-		if c.words[0] == "tcp" { // `timeout check` begins after the connect
+		if c.isBareTCP() { // `timeout check` begins after the connect
 			c.timeout = c.interval
 			if connect := back.set["timeout connect"]; connect != nil {
 				c.timeout = min(c.timeout, seconds(connect, connect.arg(2)))

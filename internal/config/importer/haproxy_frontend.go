@@ -101,7 +101,7 @@ func splitAt(rules []*rule, s stage) (before, rest []*rule) {
 
 // serve makes a service of each address on which a section listens, and those behind its routes.
 func (h *haproxy) serve(to *setup, p *proxy) {
-	listeners := p.listeners()
+	listeners := p.listeners(to)
 	if len(listeners) == 0 {
 		p.leaveOut(danger, "no usable listen address remains")
 		return
@@ -125,7 +125,7 @@ func (h *haproxy) serve(to *setup, p *proxy) {
 	}
 	for i, routes := range plans {
 		l, rest := &listeners[i], routes[0]
-		s := &service{name: p.name, at: l.from.at, listen: l.listen, everyNode: true}
+		s := &service{name: p.name, at: l.from.at, listen: l.listen, further: l.further, everyNode: true}
 		if len(listeners) > 1 && l.port > 0 {
 			s.name = fmt.Sprintf("%s-%d", p.name, l.port)
 		}
@@ -214,6 +214,7 @@ func (f *frontend) withRoutes(s *service, l *listener, routes []plannedRoute) {
 		routes = routes[1:]
 	} else if !f.reads && !l.tls && slices.ContainsFunc(f.target(rest.decision, l).servers, func(v server) bool { return v.port%1000 != 443 }) {
 		rest.by.report(danger, "routes by SNI close a connection that does not begin with a TLS handshake: if these servers speak another protocol, give them a port of their own")
+		rest.by.report(needless, "`route @nontls SERVICE` takes the clients that do not begin with TLS")
 	}
 	slices.SortStableFunc(routes, func(a, b plannedRoute) int { // as in the source, with the default last
 		return slices.Compare(a.rank(), b.rank())

@@ -95,7 +95,7 @@ func (s *service) addServers(port int, servers []backendServer) {
 	for _, b := range servers {
 		switch sign := strings.TrimLeft(b.destination, "+-"); {
 		case b.destination == "":
-			b.port = port
+			b.port, b.samePort = port, s.further != ""
 		case sign != b.destination:
 			offset, _ := strconv.Atoi(b.destination)
 			b.port = port + offset

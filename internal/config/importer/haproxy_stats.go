@@ -10,7 +10,7 @@ import (
 // statsPage turns a section that has only the statistics page into `web`. It stays on loopback:
 // any other address needs control_acl, which also opens the control port.
 func (h *haproxy) statsPage(to *setup, p *proxy) {
-	listeners := slices.DeleteFunc(p.listeners(), func(l listener) bool { return l.port == 0 })
+	listeners := slices.DeleteFunc(p.eachPort(p.ranges()), func(l listener) bool { return l.port == 0 })
 	if len(listeners) == 0 || slices.ContainsFunc(to.head, func(l line) bool { return l.words[0] == "web" }) {
 		p.leaveOut(missing, "pen has one status page, at the TCP port of `web`")
 		return

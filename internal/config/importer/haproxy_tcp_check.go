@@ -2,14 +2,17 @@ package importer
 
 import (
 	"cmp"
+	"encoding/hex"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+
+	"pen/internal/config"
 )
 
-// dialogue reads the send and expect rules of tcp-check. pen can hold one HTTP exchange, or a
-// dialogue with Redis.
+// dialogue reads the send and expect rules of tcp-check. pen can hold one HTTP exchange, a
+// dialogue with Redis, or one exchange of texts.
 func (h *haproxy) dialogue(c *check, rules []*statement) {
 	http := h.httpDialogue(c, rules)
 	redis := slices.ContainsFunc(rules, func(rule *statement) bool {
@@ -19,13 +22,65 @@ func (h *haproxy) dialogue(c *check, rules []*statement) {
 	if redis {
 		c.words = []string{"redis"}
 	}
+	var rest []*statement
 	for _, rule := range rules {
 		if http || rule.arg(1) == "connect" || rule.arg(1) == "comment" || redis && h.redisRule(c, rule) {
 			h.markTranslated(rule.at)
 		} else {
-			h.notes.add(danger, rule.at, "tcp-check", lostCheck)
+			rest = append(rest, rule)
 		}
 	}
+	exchanged := rest != nil && c.exchange(rules)
+	for _, rule := range rest {
+		if exchanged {
+			h.markTranslated(rule.at)
+		} else {
+			h.notes.add(danger, rule.at, "tcp-check", lostCheck)
+			h.notes.add(needless, rule.at, "tcp-check", "`health tcp SEND EXPECT` sends one text and waits for another")
+		}
+	}
+}
+
+// login matches a text that may have a password, which everybody who sees the check could read.
+var login = regexp.MustCompile(`(?i)\b(auth|authorization|login|pass|password)\b`)
+
+// exchange reports whether the rules send at most one text and then expect one, over a plain
+// connection, and sets the check.
+func (c *check) exchange(rules []*statement) bool {
+	rules = slices.DeleteFunc(slices.Clone(rules), func(s *statement) bool { return s.arg(1) == "comment" })
+	if rules[0].arg(1) == "connect" {
+		rules = rules[1:]
+	}
+	send, expect := "", literal(rules[len(rules)-1], "expect string", "expect binary")
+	if len(rules) == 2 {
+		send = literal(rules[0], "send", "send-binary")
+	}
+	if expect == "" || len(rules) > 1 && send == "" || c.tls || c.wrapped || login.MatchString(send) {
+		return false
+	}
+	word := func(text string) string { return cmp.Or(strings.ReplaceAll(escapeText(text), `"`, `\x22`), `""`) }
+	if new(config.Draft).Add("", "health", "tcp", word(send), word(expect)) != nil {
+		return false
+	}
+	c.words = []string{"tcp", word(send), word(expect)}
+	return true
+}
+
+// literal returns the text of a rule that has one of two forms and no options, or else nothing.
+func literal(rule *statement, plain, hexadecimal string) string {
+	args := rule.args(1)
+	if len(args) == 0 {
+		return ""
+	}
+	switch text := args[len(args)-1]; strings.Join(args[:len(args)-1], " ") {
+	case plain:
+		return text
+	case hexadecimal:
+		if decoded, err := hex.DecodeString(text); err == nil {
+			return string(decoded)
+		}
+	}
+	return ""
 }
 
 var spelledRequest = regexp.MustCompile(`^(GET|HEAD|OPTIONS) (/\S*) HTTP/1\.[01]\r?\n(?i:Host: *([^\s:]+)\S*\r?\n|(?:Connection|User-Agent):.*\n)*\s*$`)

@@ -27,7 +27,7 @@ const (
 	notNeeded    = "not needed with pen"
 	noEqual      = "pen has no such setting"
 	ownTLS       = "pen offers TLS 1.2 and 1.3, with its own ciphers and with session tickets"
-	noLog        = "log lines have a fixed set of keys: see access_log and http_log"
+	noLog        = "log lines have a fixed set of keys: see access_log, http_log and http_log_fields"
 )
 
 func lost(text string, words ...string) map[string]treatment {
@@ -116,7 +116,8 @@ var proxyWords = merged(
 	all(treatment{translate: (*proxy).namedHeader}, []string{"http-send-name-header", "unique-id-header", "option originalto", "option forwarded"}),
 	dangerous(noRules, "use-server", "force-persist", "ignore-persist", "use-fcgi-app", "option http_proxy"),
 	protective(noChange, "filter", "reqdel", "reqidel", "tcp-response", "rspdeny", "rspideny", "option checkcache", "option http-restrict-req-hdr-names", "option http-drop-request-trailers"),
-	lost(noChange, "rspdel", "rspidel", "rsprep", "rspirep", "compression", "filter compression", "filter cache", "unique-id-format"),
+	lost(noChange, "rspdel", "rspidel", "rsprep", "rspirep", "compression", "filter compression", "filter cache"),
+	lost("pen's ids have one form: `header request set NAME $request_id` sends them, and `http_log` shows them", "unique-id-format"),
 	protective(noFilter, "tcp-request", "reqdeny", "reqideny", "reqallow", "reqiallow", "reqpass", "reqipass", "reqtarpit", "reqitarpit"),
 	protective(noRates, "rate-limit"),
 	dangerous("the `web` port has /healthz and /readyz", "monitor", "monitor-net"),

@@ -24,6 +24,7 @@ type check struct {
 	ownPorts bool // each server names its own, and port is one of them
 	host     string
 	tls      bool // the source asks over TLS
+	wrapped  bool // pen would begin with TLS or a PROXY header, as it does for clients
 	user     string
 	password bool // the source logs in with one
 }
@@ -71,7 +72,9 @@ func (c *check) say(s *service) {
 }
 
 // onlyConnects reports whether the check finds no more than a client's connect would.
-func (c *check) onlyConnects() bool { return c.words[0] == "tcp" && c.port == 0 }
+func (c *check) onlyConnects() bool { return c.isBareTCP() && c.port == 0 }
+
+func (c *check) isBareTCP() bool { return slices.Equal(c.words, []string{"tcp"}) }
 
 // unchecked reports a server that the source does not check, although it checks others.
 func (c *check) unchecked(notes *Notes, at config.Pos) {
@@ -85,7 +88,7 @@ func (c *check) unchecked(notes *Notes, at config.Pos) {
 // spareMySQL replaces bare connects to the port of MySQL, which blocks addresses that never log in.
 func (s *service) spareMySQL(notes *Notes) {
 	i := s.index("health")
-	if i < 0 || s.lines[i].words[1] != "tcp" {
+	if s.value("health") != "tcp" {
 		return
 	}
 	mysql := len(s.servers) > 0 && !slices.ContainsFunc(s.servers, func(v server) bool { return cmp.Or(v.healthPort, v.port) != 3306 })

@@ -93,7 +93,7 @@ func (w *writer) service(s *service, clustered bool) {
 		listen = port // with virtual addresses that would be on those alone
 	}
 	if listen != "" {
-		w.add(s.name, line{s.at, []string{"listen", listen}})
+		w.add(s.name, line{s.at, append([]string{"listen", listen}, s.further.Words()...)})
 	}
 	for _, l := range s.lines {
 		w.add(s.name, l)
