@@ -78,6 +78,23 @@ func keyClientOf(digest [16]byte) netip.Addr { return netip.AddrFrom16(digest).W
 // IsKey reports whether a client comes from KeyClient.
 func IsKey(client netip.Addr) bool { return client.Zone() == keyZone }
 
+// KeepKnownKeys changes the visits in c so that they renew the keys that have a server in v, and
+// move none of them. It is for a command from a process whose table is out of date.
+func (v *View) KeepKnownKeys(c Command) {
+	for _, o := range c.Ops {
+		visits, ok := o.(Visits)
+		at := slices.IndexFunc(v.Services, func(s *Service) bool { return s.ID == visits.Service })
+		if !ok || at < 0 {
+			continue
+		}
+		for i, visit := range visits.Clients {
+			if e, known := v.Services[at].Clients().Lookup(visit.Client); known && e.Server != None && IsKey(visit.Client) {
+				visits.Clients[i].Server = KeepServer
+			}
+		}
+	}
+}
+
 // hasKeys reports whether the operation records a key.
 func hasKeys(o Op) bool {
 	var visits []Visit

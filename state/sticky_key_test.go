@@ -36,6 +36,22 @@ func TestAKeyAndAnAddressWithItsBitsAreTwoClients(t *testing.T) {
 	}
 }
 
+func TestKeepKnownKeys(t *testing.T) {
+	known, placeless, unknown := KeyClient([]byte("a")), KeyClient([]byte("b")), KeyClient([]byte("c"))
+	m := New()
+	id := m.View().Service("").ID
+	before := Visits{id, []Visit{{Client: known}, {Client: placeless, Server: None}, {Client: client(1)}}}
+	if r := m.Apply(Command{Ops: []Op{SetLevel{keyLevel}, SetServer{"", 1, FieldPort, Server{Port: 80}}, before}}); r.Err != nil {
+		t.Fatal(r.Err)
+	}
+	for who, want := range map[netip.Addr]int{known: KeepServer, placeless: 1, unknown: 1, client(1): 1} {
+		visits := []Visit{{Client: who, Server: 1}}
+		if m.View().KeepKnownKeys(Command{Ops: []Op{Visits{id + 1, visits}, Visits{id, visits}}}); visits[0].Server != want {
+			t.Errorf("%v: got server %d, want %d", who, visits[0].Server, want)
+		}
+	}
+}
+
 func TestKeysNeedTheirLevel(t *testing.T) {
 	m := New()
 	m.Apply(Command{Ops: []Op{SetLevel{keyLevel - 1}}})

@@ -3,6 +3,7 @@
 package process
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"pen/test/rig"
 )
@@ -75,4 +77,45 @@ func TestRoomsByAKey(t *testing.T) {
 	d.wantReply("service site rebalance", "moved 2 of 4 clients\n")
 	d.ask("cluster restore " + backup)
 	wantRooms("after a restore")
+}
+
+// The old process renews the key of its tunnel, and does not know that the key has moved.
+func TestARoomThatMovesAfterAnUpgrade(t *testing.T) {
+	t.Parallel()
+	d := place(t)
+	l, err := net.Listen("tcp", d.backendAddr(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if c, _, err := http.NewResponseController(w).Hijack(); err == nil {
+			defer c.Close()
+			io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+			io.Copy(io.Discard, c)
+		}
+	})}
+	go s.Serve(l)
+	defer s.Close()
+	if l, err = net.Listen("tcp", d.backendAddr(1)); err != nil {
+		t.Fatal(err)
+	}
+	go s.Serve(l)
+	join := func() net.Conn {
+		c := dialListen(t, d)
+		io.WriteString(c, "GET /?room=x HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+		if status, err := bufio.NewReader(c).ReadString('\n'); !strings.Contains(status, " 101 ") {
+			t.Fatalf("got %q and %v, want status 101", status, err)
+		}
+		return c
+	}
+	u := upgradableAt(t, d, d.configure("service site; listen {listen}; http; sticky query room; tracking 6; server a {a}; server b {b}"))
+	defer join().Close()
+	contains(t, "at first", d.ask("key x"), " name b ")
+	u.upgrade()
+	d.ask("server b state maint")
+	join().Close()
+	d.ask("server b state ready")
+	for end := time.Now().Add(9 * time.Second); time.Now().Before(end) && !t.Failed(); time.Sleep(200 * time.Millisecond) {
+		contains(t, "while only the old process has a tunnel", d.ask("key x"), "known yes server 0 name a ")
+	}
 }
