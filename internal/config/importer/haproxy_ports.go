@@ -114,3 +114,12 @@ func joinPorts(ranges []boundRange) (all []listener) {
 	}
 	return all
 }
+
+// spareFirstPort turns the blacklist off if no check says whether servers without a port are up. The
+// first port would decide that for all others, and it is as likely closed as any of its range.
+func (s *service) spareFirstPort(notes *Notes) {
+	if !s.hasKeyword("health") && slices.ContainsFunc(s.servers, func(v server) bool { return v.samePort }) {
+		s.say(s.at, "blacklist", "0")
+		notes.add(needless, s.at, "several ports without a check", "with `blacklist 0`, a closed port takes no server out: add `health` and `health_port` to skip dead ones")
+	}
+}

@@ -35,6 +35,18 @@ func TestPortsShareAServiceOnlyWhereOneEachLosesSomething(t *testing.T) {
 	}
 }
 
+func TestAClosedFirstPortTakesNoImportedServerOut(t *testing.T) {
+	const wide = "bind :30000-30999; server a 10.0.0.1"
+	for _, c := range []translation{
+		{"no check", wide + "; server b 10.0.0.2:80 backup", []string{"listen 30000 ", "blacklist 0\n", "!warning"}},
+		{"check", wide + " check port 10256", []string{"listen 30000 ", "!blacklist"}},
+		{"server with a port", wide + ":80", []string{"listen 30000 ", "!blacklist"}},
+		{"one port", "bind :30000; server a 10.0.0.1", []string{"!blacklist"}},
+	} {
+		c.run(t, "haproxy.cfg", "defaults; mode tcp; listen l; ", "")
+	}
+}
+
 func TestOneSendAndExpect(t *testing.T) {
 	const (
 		ask  = `tcp-check send stats\r\n; tcp-check expect string STAT\ pid`

@@ -72,6 +72,7 @@ func (h *haproxy) balance(s *service, p, back *proxy, port int) {
 	h.tlsToServers(s, servers)
 	h.checks(s, back, servers)
 	s.addServers(port, servers)
+	s.spareFirstPort(h.notes)
 	h.retries(s, back)
 }
 
