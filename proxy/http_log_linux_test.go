@@ -95,7 +95,7 @@ var logScenarios = []httpScenario{
 		responses, last := bufio.NewReader(conn), ""
 		for _, head := range []string{"HEAD / HTTP/1.1\r\nHost: a\r\n\r\n", "HEAD / HTTP/1.1\r\nno colon\r\n\r\n"} {
 			io.WriteString(conn, head)
-			r, err := http.ReadResponse(responses, &http.Request{Method: "HEAD"})
+			r, err := http.ReadResponse(responses, &http.Request{Method: http.MethodHead})
 			if err != nil {
 				s.t.Fatal(err)
 			}
