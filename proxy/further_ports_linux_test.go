@@ -338,6 +338,7 @@ func TestAChangeThatCannotOpenOnePortChangesNothing(t *testing.T) {
 }
 
 func TestAStandbyIsSilentOnEveryPort(t *testing.T) {
+	tier.NeedRoot(t) // for a filter on a TCP socket
 	needNativeSockets(t)
 	s := newPortsRig(t, Options{Standby: true, Virtual: []netip.Addr{hostAt(proxyHost, 0).Addr()}}, false)
 	for port := uint16(firstPort); port <= closedPort; port++ {

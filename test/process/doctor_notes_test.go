@@ -91,7 +91,9 @@ func TestAPresumedReplicaIsANote(t *testing.T) {
 			page.look(`return [...document.querySelectorAll("article tr.sound")].map((r) => r.innerText).join()`, &text)
 			return text != ""
 		})
-		contains(t, "the green rows", text, "replica, up in ro", "primary, up in rw", "check: http /replica on port 8008")
+		contains(t, "the green rows", text, "replica, up in ro", "primary, up in rw")
+		page.look(`return $("service-ro").querySelector(".setup").innerText`, &text)
+		contains(t, "the service's check", text, "http /replica on port 8008")
 	})
 
 	roles[1].Store("dead")

@@ -78,6 +78,7 @@ diff
 doctor
 events
 facts
+key standup
 machine web1
 recent
 reload check

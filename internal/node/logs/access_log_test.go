@@ -14,6 +14,7 @@ import (
 	"pen/internal/base/spool"
 	"pen/proxy"
 	"pen/state"
+	"pen/test/racedetector"
 	"pen/test/tier"
 )
 
@@ -107,6 +108,9 @@ func FuzzAccessLine(f *testing.F) {
 }
 
 func TestAccessLineAllocatesNothing(t *testing.T) {
+	if racedetector.Enabled {
+		t.Skip("the race detector makes sync.Pool drop buffers")
+	}
 	c := NewClients(nil, nil, nil)
 	c.access.spool.Store(spool.New(spool.Stream(&bytes.Buffer{}), &c.access.counts, nil))
 	v := visit()
