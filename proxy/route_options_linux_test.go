@@ -47,6 +47,58 @@ var routeOptionScenarios = []httpScenario{
 	}},
 }
 
+func TestRoutesByPathRefuseATargetWithoutAClearPath(t *testing.T) {
+	const served, refused = "200", "400"
+	for _, c := range []struct {
+		line                     string
+		byName, byPath, prefixed string
+	}{
+		{"GET /a", served, served, served},
+		{"GET http://a.test/a", served, served, served},
+		{"GET ftp://a.test?a", served, served, served},
+		{"OPTIONS *", served, served, served},
+		{"CONNECT a.test:443", served, served, refused},
+		{"CONNECT /a", served, served, refused},
+		{"CONNECT http:/a", served, refused, refused},
+		{"GET *", served, refused, refused},
+		{"GET a", served, refused, refused},
+		{"GET http:/a", served, refused, refused},
+		{"GET ://a.test/a", served, refused, refused},
+		{"GET http:/a?://a.test/open", served, refused, refused},
+	} {
+		for route, want := range map[state.SetRoute]string{
+			{Pattern: "a.test"}: c.byName, {Pattern: "a.test/open"}: c.byPath, {Pattern: "a.test", Strip: true, Prefix: "/site"}: c.prefixed,
+		} {
+			if got := statusThrough(t, route, c.line); got != want {
+				t.Errorf("%s with %v: got status %s, want %s", c.line, route, got, want)
+			}
+		}
+	}
+}
+
+// statusThrough sends a request line for a.test to a service with a route, whose servers accept anything.
+func statusThrough(t *testing.T, route state.SetRoute, line string) string {
+	server := startServer(t, loopback, func(c duplex) {
+		c.Read(make([]byte, 1))
+		io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+		io.Copy(io.Discard, c)
+	})
+	s := newUnstartedProxy(t, Options{}, 100)
+	s.set(state.OptHTTP, state.Bool(true))
+	s.start()
+	s.route("*", "app", server)
+	route.To = "app"
+	s.apply(route)
+	c := s.dial()
+	defer c.Close()
+	io.WriteString(c, line+" HTTP/1.1\r\nHost: a.test\r\n\r\n")
+	status := make([]byte, len("HTTP/1.1 200"))
+	if _, err := io.ReadFull(c, status); err != nil {
+		t.Fatal(line, err)
+	}
+	return string(status[len("HTTP/1.1 "):])
+}
+
 // sharedPort returns a proxy that passes TLS to a server for a.test, and gives other clients to one
 // that speaks first and then echoes.
 func sharedPort(t *testing.T) (*testProxy, *tls.Config) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"iter"
 	"net/netip"
+	"slices"
 )
 
 // Target is what a request asks for. Its bytes are those of the head.
@@ -12,6 +13,10 @@ type Target struct {
 	Host   []byte // without a port; empty: none is named
 	Path   []byte // begins with a slash; empty: there is none, as with CONNECT and OPTIONS *
 	Query  []byte // with its question mark
+
+	// Malformed says that the target has none of HTTP's four forms. Servers then disagree on its path:
+	// many read /a in http:/a?://b/c.
+	Malformed bool
 }
 
 var rootPath = []byte("/")
@@ -28,6 +33,7 @@ func TargetOf(head []byte) (t Target) {
 	}
 	absolute := false
 	if uri[0] != '/' {
+		t.Malformed = !isWellFormed(method, uri)
 		if _, uri, absolute = bytes.Cut(uri, []byte("://")); absolute {
 			t.Host, uri = cutBefore(uri, "/?#")
 		}
@@ -42,6 +48,19 @@ func TargetOf(head []byte) (t Target) {
 		t.Path = rootPath
 	}
 	return t
+}
+
+// isWellFormed judges a target that does not begin with a slash.
+func isWellFormed(method, target []byte) bool {
+	switch {
+	case string(method) == "CONNECT":
+		return IsAuthority(target)
+	case string(target) == "*":
+		return string(method) == "OPTIONS"
+	}
+	scheme, rest, _ := bytes.Cut(target, []byte("://"))
+	host, _ := cutBefore(rest, "/?#")
+	return len(scheme) > 0 && !slices.ContainsFunc(scheme, func(c byte) bool { return !isAlphanumeric(c) }) && IsAuthority(host)
 }
 
 // cutBefore cuts b before the first of some characters.

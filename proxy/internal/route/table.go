@@ -96,6 +96,9 @@ func New(routes state.Routes) *Table {
 // NonTLS returns the service for clients that do not begin with TLS; empty: there is no such route.
 func (t *Table) NonTLS() string { return t.nonTLS }
 
+// HasPaths reports whether a request's path can decide its route.
+func (t *Table) HasPaths() bool { return t.hasPaths }
+
 // Find returns the match for a host name and a path without its query.
 // For the order of names see state.CompareNames, and for the paths of each state.Path.Compare.
 //
