@@ -25,7 +25,7 @@ func TestServicesOfOneStickTableAgree(t *testing.T) {
 	}
 }
 
-func TestDataPortsGetNoBlacklist(t *testing.T) {
+func TestDataPortsFollowTheLoginAndGetNoBlacklist(t *testing.T) {
 	const (
 		checked = "server a 10.0.0.1 check port 21; server b 10.0.0.2 check port 21; "
 		sticky  = "stick-table type ip size 1k expire 1h; stick on src; "
@@ -41,6 +41,7 @@ func TestDataPortsGetNoBlacklist(t *testing.T) {
 		{"two sections with a hash", "balance source; " + checked + data + "balance source; " + checked, 1},
 		{"a check port for each server", "balance source; " + checked + data + "balance source; server a 10.0.0.1 check port 21; server b 10.0.0.2 check port 22", 1},
 		{"data ports without a check", "balance source; " + checked + data + "balance source; server a 10.0.0.1; server b 10.0.0.2", 1},
+		{"a wide range without a check", "balance source; " + checked + "listen data; bind :50000-50500; balance source; server a 10.0.0.1", 1},
 		{"no check, and no FTP", "balance source; server a 10.0.0.1:8080 check; " + data + "balance source; server a 10.0.0.1", 0},
 		{"HTTPS that is checked at port 80", "bind :80; bind :443; balance source; server a 10.0.0.1 check port 80", 0},
 		{"no common choice", "bind :50000; " + checked, 0},
@@ -54,6 +55,11 @@ func TestDataPortsGetNoBlacklist(t *testing.T) {
 		out, _, _ := translated(t, parseSource(t, "haproxy.cfg", strings.ReplaceAll("defaults; mode tcp; listen ftp; bind :21; "+c.text, "; ", "\n")+"\n"))
 		if got := strings.Count(out, "\nblacklist 0\n"); got != c.spared {
 			t.Errorf("%s: got %d services without a blacklist, want %d:\n%s", c.name, got, c.spared, out)
+		}
+		for service := range strings.SplitSeq(out, "\nservice ") {
+			if spared := strings.Contains(service, "\nblacklist 0\n"); spared != strings.Contains(service, "\nfollow ftp") && (spared || !strings.Contains(c.text, sticky)) {
+				t.Errorf("%s: a data port, and only that, must follow the service of port 21:\n%s", c.name, service)
+			}
 		}
 	}
 }
