@@ -150,6 +150,7 @@ type Files struct {
 	// program ignores them, and leaves Superseded nil.
 	Superseded map[string][]uint64 `json:"superseded,omitzero"` // digests of the versions that must not return
 	Edits      []Edit              `json:"edits,omitempty"`     // of texts, since the last apply
+	Repeats    int                 `json:"repeats,omitempty"`   // the revision from which this differs only in what was last applied
 
 	// CRLs pass from each revision to the next, whatever its files have. An older program ignores them,
 	// and leaves this nil.

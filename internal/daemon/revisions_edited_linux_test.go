@@ -79,6 +79,33 @@ func TestTheFirstVersionIsAnEditOnceAnotherHasBeenApplied(t *testing.T) {
 	}
 }
 
+func TestAnApplyWithoutADifferenceRecordsItsCopy(t *testing.T) {
+	withThreeVersions(t, "f", "include f", oneOf("timeout 1\n", "timeout 2\n", "timeout 3\n"), func(w *world, versions []string) {
+		apply := func(command string, version int, want ...string) {
+			w.t.Helper()
+			w.put("f", versions[version])
+			w.revises(command, w.site(baseSite, "include f"), want...)
+		}
+		apply("apply -", 0, "no difference: revision 3\n")
+		apply("apply - check", 2, "no difference: revision 3\n")
+		apply("apply -", 2, "no difference: revision 4\n")
+		apply("apply -", 2, "no difference: revision 4\n")
+
+		w.revises("replace -", oneFile(0, "f", "timeout 4\n"), "revision 5\n")
+		apply("apply -", 2, "no difference: revision 5\n", "warning: f has been replaced")
+		apply("apply -", 0, "+ timeout 1\n", "warning: f goes back to an older version")
+	})
+}
+
+func TestRollbackSkipsARevisionThatOnlyRecordsACopy(t *testing.T) {
+	withThreeVersions(t, "f", "include f", oneOf("timeout 1\n", "timeout 2\n", "timeout 3\n"), func(w *world, versions []string) {
+		w.put("f", versions[2])
+		w.revises("apply -", w.site(baseSite, "include f"), "no difference: revision 4\n")
+		w.revises("rollback", noUpload, "+ timeout 2\n", "revision 5\n")
+		w.revises("rollback", noUpload, "+ timeout 3\n", "revision 6\n")
+	})
+}
+
 func TestNoOlderVersionOfARenewedFileReturns(t *testing.T) {
 	var pair keyPair
 	onlyCertificate := func(w *world, n int) string {

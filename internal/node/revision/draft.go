@@ -32,14 +32,12 @@ func (r Request) Applies() bool { return r.Main != "" }
 // Replaces reports whether the request is a replace.
 func (r Request) Replaces() bool { return !r.Applies() && !r.Rollback && r.Base == 0 }
 
-// Target returns the revision to which a rollback goes from the current one.
-func (r Request) Target(current int) int { return cmp.Or(r.To, current-1) }
-
 // A Draft is a revision that has been parsed. If it has NewText, it needs SetUses.
 type Draft struct {
 	Files      *state.Files
 	Statements []config.Statement
 	NewText    bool // its settings may differ from the current revision's
+	Target     int  // the revision to which a rollback goes
 
 	Notices []notice.Notice // where its files are not those of the request
 	Undone  []state.Edit    // what it takes back, perhaps without the requester's knowledge
@@ -97,7 +95,7 @@ func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
 // revocation list they have the newer one.
 func Restored(current, backup *state.Files) (*state.Files, []notice.Notice, error) {
 	d := &Draft{Files: new(*backup), current: cmp.Or(current, &state.Files{})}
-	d.Files.Data = maps.Clone(backup.Data)
+	d.Files.Data, d.Files.Repeats = maps.Clone(backup.Data), 0
 	err := d.keepRevocations(nil)
 	d.coverReturningLists()
 	if current != nil {
@@ -111,13 +109,14 @@ func (k *Keeper) chooseFiles(v *state.View, r Request) (*Draft, error) {
 	now := v.Revision().Number
 	current, unreadable := k.Numbered(v, now)
 	d := &Draft{source: overlay{maps.Clone(r.Files), &state.Files{}}, current: cmp.Or(current, &state.Files{})}
+	d.Target = cmp.Or(r.To, cmp.Or(d.current.Repeats, now)-1)
 	pairs, err := pairsOf(v, d.current)
 	switch {
 	case err != nil:
-	case r.Rollback && r.To == 0 && now == 1:
+	case r.Rollback && d.Target == 0:
 		err = errors.New("revision 1 is the first: there is nothing to go back to")
 	case r.Rollback:
-		if d.source.base, err = k.Numbered(v, r.Target(now)); err == nil && r.Keep {
+		if d.source.base, err = k.Numbered(v, d.Target); err == nil && r.Keep {
 			d.source.base = withTLSFiles(d.source.base, d.current)
 		}
 	case r.Base != 0 && r.Base != now:

@@ -2,6 +2,7 @@ package revision
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"path"
 	"slices"
@@ -42,6 +43,20 @@ func (d *Draft) chooseEditable(from *state.Files, name string) {
 	}
 	d.keep(from, name)
 	d.Notices = append(d.Notices, unusedCopy(name))
+}
+
+// Repetition is for an apply without Changes to the revision of that number. If it is the first to bring
+// the current version of a replaced file, it returns a revision that records this; otherwise nil. After
+// the next replace, that copy would else pass for an edit.
+func (d *Draft) Repetition(number int) *state.Files {
+	for name, versions := range d.current.Superseded {
+		if now := d.Files.Superseded[name]; len(now) > 0 && len(versions) > 0 && now[0] != versions[0] && isEditable(d.current, name) {
+			files := *d.Files
+			files.Repeats = cmp.Or(d.current.Repeats, number)
+			return &files
+		}
+	}
+	return nil
 }
 
 func unusedCopy(name string) notice.Notice {
