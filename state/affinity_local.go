@@ -6,9 +6,10 @@ type LocalTable struct{ *Table }
 // NewLocalTable returns an empty table.
 func NewLocalTable() LocalTable { return LocalTable{newTable(1)} }
 
-// Record applies visits as a Machine would to the table of s. Calls must not overlap.
-func (t LocalTable) Record(s *Service, visits []Visit, now Time) {
-	t.expire(now, s.Tracking)
+// Record applies visits as a Machine would to the table of s. Calls must not overlap. The visits may
+// have waited for lag, so it keeps the clients that have expired only within that time.
+func (t LocalTable) Record(s *Service, visits []Visit, now, lag Time) {
+	t.expire(now-lag, s.Tracking)
 	t.removeExpired(expireCommand)
 	effect{table: t.Table, max: s.ClientsMax, visits: visits, servers: len(s.Servers)}.do(now, nil)
 }

@@ -40,7 +40,7 @@ func (at *Table) gatherLocally(ctx context.Context) {
 // settle brings a local table up to date for a reader, who thus never sees localPause.
 func (at *Table) settle() {
 	if at.config.Load().isLocal() {
-		ctx, cancel := context.WithTimeout(context.Background(), batchRetry) // saveTime may lack a quorum
+		ctx, cancel := context.WithTimeout(context.Background(), batchRetry) // a replicated batch may still be under way
 		defer cancel()
 		_ = at.Flush(ctx) // the clients that are left have no slot yet
 	}
@@ -66,10 +66,16 @@ func lastDeadline(view *state.View) (last state.Time) {
 	return last
 }
 
-// saveTime proposes an empty batch once a minute while clients come, and once after cfg.deadline.
-// A new process resumes at the time of the last command: it would take the server out again, and its
-// first command would set the clocks of all nodes back. The caller holds flushing.
-func (at *Table) saveTime(ctx context.Context, cfg *tableConfig, now state.Time) {
+// saveTime proposes an empty batch once a minute while a local table gets clients, and once after its
+// deadline. A new process resumes at the time of the last command: it would take the server out again,
+// and its first command would set the clocks of all nodes back. Only Run calls it, and without flushing,
+// so that no reader waits for a disk or a quorum.
+func (at *Table) saveTime(ctx context.Context) {
+	cfg, now, sent := at.config.Load(), at.Clock.At(time.Now()), at.sent.Load()
+	hasClients := sent != at.sentBefore
+	if at.sentBefore = sent; !hasClients || !cfg.isLocal() {
+		return
+	}
 	saved := max(at.timeSaved, cfg.agreed)
 	due := saved + state.Time(deferredDelay.Milliseconds())
 	if cfg.deadline > saved {

@@ -139,6 +139,40 @@ func TestAReaderSeesNoDelayOfALocalTable(t *testing.T) {
 	}, roundRobin(true))
 }
 
+func TestAReaderOfALocalTableWaitsForNoProposal(t *testing.T) {
+	inSite(t, 6, func(s *site) {
+		s.sleep(2 * deferredDelay)
+		s.mu.Lock()
+		s.took = time.Hour
+		s.mu.Unlock()
+		for client := range 2 { // the first one makes Run save the time
+			s.visit(client)
+			began := time.Now()
+			if n, _ := s.holder.LocalLen(); n != client+1 || time.Since(began) != 0 {
+				s.t.Errorf("got %d clients after %v, want %d at once", n, time.Since(began), client+1)
+			}
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.under != 1 {
+			s.t.Errorf("got %d proposals under way, want 1", s.under)
+		}
+	}, roundRobin(true))
+}
+
+func TestAClientThatExpiresOnlyInTheDelayedTableKeepsItsCounts(t *testing.T) {
+	inSite(t, 6, func(s *site) {
+		const visits = 8
+		for range visits {
+			s.burst(0, localBusy)
+			s.sleep(2 * time.Second)
+		}
+		if c, _ := s.holder.Find(clientN(0), present()); c.Connects != visits {
+			s.t.Errorf("got %+v, want %d connects", c, visits)
+		}
+	}, roundRobin(true), set(state.OptTracking, 4))
+}
+
 func TestReplicationIsNeverDelayedAsALocalTableIs(t *testing.T) {
 	for _, wasLocal := range []bool{true, false} {
 		inSite(t, 6, func(s *site) {
