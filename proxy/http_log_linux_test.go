@@ -7,10 +7,12 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
+	"testing"
 	"time"
 
 	"pen/proxy/internal/http1"
 	"pen/state"
+	"pen/test/tier"
 )
 
 // logWith turns http_log on. The result returns what describe says of the next record.
@@ -155,4 +157,26 @@ var logScenarios = []httpScenario{
 		s.do("GET", "/", nil, basicAuth("ann:wrong")...)
 		s.want(logged(), "302 true")
 	}},
+}
+
+// A guesser learns from the delay that a password is not the remembered one, and can leave at once.
+func TestWithoutAVerdictOnlyAContradictedPasswordIsWrong(t *testing.T) {
+	tier.NotQuick(t, "waits for hashTimeout")
+	s := newAuthRig(t)
+	logged := s.logWith(func(r *HTTPRecord) string {
+		return fmt.Sprintf("%s %d %t", r.Path, r.Status, r.WrongPassword != NoGuesser)
+	})
+	s.textIn("", state.OptHTTPLogFields, "wrong_password")
+	s.askPasswords("", "")
+	s.do("GET", "/", nil, basicAuth("ann:secret")...)
+	s.want(logged(), "/ 200 false")
+
+	for range cap(s.hashWorkers) {
+		s.hashWorkers <- struct{}{}
+	}
+	for path, credentials := range map[string]string{"/contradicted": "ann:wrong", "/unknown": "bob:secret"} {
+		fmt.Fprintf(s.dial(), "GET %s HTTP/1.1\r\nHost: a\r\n%s\r\n\r\n", path, strings.Join(basicAuth(credentials), ": "))
+	}
+	a, b := logged(), logged()
+	s.want(min(a, b)+", "+max(a, b), "/contradicted 503 true, /unknown 503 false")
 }

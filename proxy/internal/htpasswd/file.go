@@ -134,6 +134,18 @@ func (f *File) Recall(authorization []byte) (user string, worthHashing bool) {
 	return "", f.decoy != nil
 }
 
+// Contradicts reports whether the user of an Authorization header has another password remembered. Its
+// sender can tell that from the delay, and need not wait for the hash.
+func (f *File) Contradicts(authorization []byte) bool {
+	name, password, _ := credentials(nil, authorization)
+	u := f.users[string(name)]
+	if u == nil {
+		return false
+	}
+	known, sum := u.remembered.Load(), digestOf(password)
+	return known != nil && subtle.ConstantTimeCompare(known[:], sum[:]) != 1
+}
+
 // verify returns the user, or nothing, for credentials that are worth hashing.
 func (f *File) verify(authorization []byte) string {
 	name, password, _ := credentials(nil, authorization)
