@@ -3,6 +3,7 @@ package proxy
 import (
 	"crypto/tls"
 	"io"
+	"net/http"
 	"net/netip"
 	"testing"
 
@@ -97,6 +98,28 @@ func statusThrough(t *testing.T, route state.SetRoute, line string) string {
 		t.Fatal(line, err)
 	}
 	return string(status[len("HTTP/1.1 "):])
+}
+
+func TestACertificateForOneNameReachesOnlyThatNamesRoute(t *testing.T) {
+	s := newKeptRig(t, false)
+	s.verifyClients()
+	s.apply(s.service("b", "", "B")...)
+	s.apply(setIn("a", state.OptTLSSNIPath, state.Text(t.TempDir())),
+		state.SetRoute{Service: "a", Pattern: "a.test", To: "b", Strip: true, Prefix: "/a"},
+		state.SetRoute{Service: "a", Pattern: "alias.test", To: "b", Strip: true, Prefix: "/a"},
+		state.SetRoute{Service: "a", Pattern: "other.test", To: "b", Strip: true, Prefix: "/other"})
+	for host, want := range map[string]int{"a.test": 200, "alias.test": 200, "other.test": 421, "unrouted.test": 421} {
+		client := s.newClient(false).transport
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+host, nil)
+		r, err := client.RoundTrip(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Body.Close(); r.StatusCode != want {
+			t.Errorf("%s: got status %d, want %d", host, r.StatusCode, want)
+		}
+		client.CloseIdleConnections()
+	}
 }
 
 // sharedPort returns a proxy that passes TLS to a server for a.test, and gives other clients to one
