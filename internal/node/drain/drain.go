@@ -122,6 +122,8 @@ const (
 	// a quiet machine. All of them add at most maxFlowsTime.
 	flowTime     = 150 * time.Microsecond
 	maxFlowsTime = 3 * time.Second
+	// listenerTime is what each listening socket adds to the start of a drain, by the same rule.
+	listenerTime = time.Millisecond
 )
 
 // prepareTime is how long the preparation of a move with so many connections may take. The holder
@@ -148,9 +150,11 @@ func (c *Config) silenceLimit() time.Duration { return max(5*time.Second, c.pati
 // patience is how long a node waits for the next step of a move.
 func (c *Config) patience() time.Duration { return max(time.Second, 4*c.HeartbeatTimeout()) }
 
-// finalListTime is patience for the first grant, before which so many flows are listed again.
+// finalListTime is patience for the first grant, before which so many flows are listed again, and each
+// listener gets another filter. Both nodes have the same listeners.
 func (c *Config) finalListTime(flows int) time.Duration {
-	return c.patience() + min(time.Duration(flows)*flowTime, c.moveTimeout())
+	work := time.Duration(flows)*flowTime + time.Duration(len(c.Traffic.ListeningPorts()))*listenerTime
+	return c.patience() + min(work, c.moveTimeout())
 }
 
 // name returns the name of a node, for messages.

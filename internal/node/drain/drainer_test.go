@@ -36,6 +36,8 @@ func listener(port uint16) vip.Socket {
 
 // A world is nodes whose tables arrive at once, and whose requests take delay.
 type world struct {
+	furtherPorts uint16 // on which the nodes listen beside 80
+
 	mu     sync.Mutex
 	nodes  []*node
 	holder *node
@@ -193,7 +195,6 @@ func (*node) BeginMove()                                         {}
 func (*node) EndMove()                                           {}
 func (n *node) ConnsLeft() int                                   { return locked(n.w, func() int { return n.conns }) }
 func (*node) Flows() []inet.Flow                                 { return nil }
-func (*node) ListeningPorts() []inet.Flow                        { return []inet.Flow{listener(80).Flow} }
 func (*node) CanRejoin() bool                                    { return true }
 func (*node) Rejoin()                                            {}
 func (*node) ProbeClients(context.Context)                       {}
@@ -340,6 +341,29 @@ func TestLongFinalListIsWaitedFor(t *testing.T) {
 		w.do(func() { a.listTime = 0 })
 		if got := len(b.forwardsTo(a)); got != connections {
 			t.Errorf("%d connections are forwarded, want %d", got, connections)
+		}
+		a.End()
+		a.Wait(t.Context())
+	})
+}
+
+func (n *node) ListeningPorts() (all []inet.Flow) {
+	for i := range 1 + n.w.furtherPorts {
+		all = append(all, listener(80+i).Flow)
+	}
+	return all
+}
+
+func TestManyListenersGetTimeForTheirFilters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[0], w.nodes[1]
+		w.furtherPorts = 2000
+		a.accept(client(1, 80))
+		w.move(t, a, b, func() { w.do(func() { a.listTime = 2 * a.cfg.patience() }) })
+		w.do(func() { a.listTime = 0 })
+		if !a.Status().Draining || len(b.forwardsTo(a)) == 0 {
+			t.Errorf("the connection was not kept: %+v", a.Status())
 		}
 		a.End()
 		a.Wait(t.Context())
