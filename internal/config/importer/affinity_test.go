@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -31,12 +32,14 @@ func TestDataPortsFollowTheLoginAndGetNoBlacklist(t *testing.T) {
 		sticky  = "stick-table type ip size 1k expire 1h; stick on src; "
 		data    = "listen data; bind :50000; "
 	)
+	followsLogin := regexp.MustCompile(`\nfollow ftp(-21)?\n`)
 	for _, c := range []struct {
 		name, text string
 		spared     int
 	}{
 		{"one section", "bind :50000-50002; balance source; " + checked, 3},
 		{"one section with a table", "bind :50000; " + sticky + checked, 1},
+		{"three data ports with a table", "bind :50000-50002; " + sticky + checked, 3},
 		{"two sections with one table", sticky + checked + data + "stick on src table ftp; " + checked, 1},
 		{"two sections with a hash", "balance source; " + checked + data + "balance source; " + checked, 1},
 		{"a check port for each server", "balance source; " + checked + data + "balance source; server a 10.0.0.1 check port 21; server b 10.0.0.2 check port 22", 1},
@@ -44,6 +47,7 @@ func TestDataPortsFollowTheLoginAndGetNoBlacklist(t *testing.T) {
 		{"a wide range without a check", "balance source; " + checked + "listen data; bind :50000-50500; balance source; server a 10.0.0.1", 1},
 		{"no check, and no FTP", "balance source; server a 10.0.0.1:8080 check; " + data + "balance source; server a 10.0.0.1", 0},
 		{"HTTPS that is checked at port 80", "bind :80; bind :443; balance source; server a 10.0.0.1 check port 80", 0},
+		{"HTTP", "mode http; bind :8081; balance source; server a 10.0.0.1 check port 21", 0},
 		{"no common choice", "bind :50000; " + checked, 0},
 		{"two tables", sticky + checked + data + sticky + checked, 0},
 		{"only one hash", checked + data + "balance source; " + checked, 0},
@@ -57,7 +61,7 @@ func TestDataPortsFollowTheLoginAndGetNoBlacklist(t *testing.T) {
 			t.Errorf("%s: got %d services without a blacklist, want %d:\n%s", c.name, got, c.spared, out)
 		}
 		for service := range strings.SplitSeq(out, "\nservice ") {
-			if spared := strings.Contains(service, "\nblacklist 0\n"); spared != strings.Contains(service, "\nfollow ftp") && (spared || !strings.Contains(c.text, sticky)) {
+			if spared := strings.Contains(service, "\nblacklist 0\n"); spared != followsLogin.MatchString(service) || !spared && strings.Contains(service, "\nfollow ") {
 				t.Errorf("%s: a data port, and only that, must follow the service of port 21:\n%s", c.name, service)
 			}
 		}

@@ -59,10 +59,12 @@ func (p *proxy) hasTest(is func(*test) bool) bool {
 func (p *proxy) mayRoute() bool { return p.hasTest(func(t *test) bool { return t.sample >= ofPath }) }
 
 // needsOneTable reports whether three services could not agree on a client's server: see shareTables.
+// It is false where one service would lose the redispatch.
 func (p *proxy) needsOneTable() bool {
 	return !p.mayRoute() && slices.ContainsFunc(p.backends(), func(back *proxy) bool {
 		balance := back.set["balance"]
 		return balance != nil && (balance.arg(1) == "leastconn" || balance.arg(1) == "first") && back.set["cookie"] == nil &&
+			(back.set[redispatchSetting] == nil || !slices.ContainsFunc(back.servers, followsClientPort)) &&
 			cmp.Or(back.set["stick on"], back.set["stick match"], back.set["stick store-request"]) != nil
 	})
 }
@@ -113,6 +115,26 @@ func joinPorts(ranges []boundRange) (all []listener) {
 		all, ranges = append(all, l), rest
 	}
 	return all
+}
+
+const redispatchSetting = "option redispatch"
+
+// redispatch keeps the option, which needs no line, but see reportLostRedispatch.
+func (p *proxy) redispatch(s *statement) {
+	p.set[redispatchSetting] = s
+	p.h.notes.add(needless, s.at, settingName(s), byItself)
+}
+
+// reportLostRedispatch is for servers without a port, whose further ports have no failover.
+func (s *service) reportLostRedispatch(back *proxy, notes *Notes) {
+	const text = "only a failed connect to the first port tries another server, so at the others a dead server's clients are reset"
+	switch from := back.set[redispatchSetting]; {
+	case from == nil, !slices.ContainsFunc(s.servers, func(v server) bool { return v.samePort }):
+	case s.hasKeyword("health"):
+		notes.add(missing, from.at, "redispatch at several ports", text+" until the check has failed")
+	default:
+		notes.add(danger, from.at, "redispatch at several ports", text+": add `health` and `health_port`")
+	}
 }
 
 // spareFirstPort turns the blacklist off if no check says whether servers without a port are up. The

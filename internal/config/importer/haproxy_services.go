@@ -73,6 +73,7 @@ func (h *haproxy) balance(s *service, p, back *proxy, port int) {
 	h.checks(s, back, servers)
 	s.addServers(port, servers)
 	s.spareFirstPort(h.notes)
+	s.reportLostRedispatch(back, h.notes)
 	h.retries(s, back)
 }
 

@@ -47,8 +47,7 @@ func (r *rule) readStrip(action string, args []string) bool {
 			return true
 		}
 	}
-	r.note(blocking, "`route NAME/PATH SERVICE strip` removes a prefix, and pen rewrites requests in no other way: let the servers do it")
-	r.note(needless, "`route NAME/PATH SERVICE strip PREFIX` puts a new prefix in place of the old one")
+	r.note(blocking, "`route NAME/PATH SERVICE strip` removes a prefix, and `strip PREFIX` replaces it; pen rewrites requests in no other way: let the servers do it")
 	return false
 }
 

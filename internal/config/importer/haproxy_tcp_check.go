@@ -48,7 +48,7 @@ var login = regexp.MustCompile(`(?i)\b(auth|authorization|login|pass|password)\b
 // connection, and sets the check.
 func (c *check) exchange(rules []*statement) bool {
 	rules = slices.DeleteFunc(slices.Clone(rules), func(s *statement) bool { return s.arg(1) == "comment" })
-	if rules[0].arg(1) == "connect" {
+	if rules[0].arg(1) == "connect" && !slices.Contains(rules[0].args(2), "send-proxy") {
 		rules = rules[1:]
 	}
 	send, expect := "", literal(rules[len(rules)-1], "expect string", "expect binary")

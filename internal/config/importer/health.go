@@ -24,7 +24,7 @@ type check struct {
 	ownPorts bool // each server names its own, and port is one of them
 	host     string
 	tls      bool // the source asks over TLS
-	wrapped  bool // pen would begin with TLS or a PROXY header, as it does for clients
+	wrapped  bool // the source or pen begins with a PROXY header, or pen with TLS as for clients
 	user     string
 	password bool // the source logs in with one
 }
