@@ -152,6 +152,10 @@ type Files struct {
 	Edits      []Edit              `json:"edits,omitempty"`     // of texts, since the last apply
 	Repeats    int                 `json:"repeats,omitempty"`   // the revision from which this differs only in what was last applied
 
+	// KnowsCopies says that the first superseded version of each file is the one that was last applied. An
+	// older program records no apply without a difference, and leaves this false.
+	KnowsCopies bool `json:"knows_copies,omitempty"`
+
 	// CRLs pass from each revision to the next, whatever its files have. An older program ignores them,
 	// and leaves this nil.
 	CRLs CRLs `json:"crls,omitzero"`

@@ -45,6 +45,7 @@ func TestAnEditTakesEffectEvenIfItRestoresAnOlderVersion(t *testing.T) {
 		{"f", "ssl_certificate a.pem / ssl_ca_file f", newCA},
 		{"cas/f", "ssl_certificate a.pem / ssl_ca_path cas", newCA},
 		{"f", "ssl_servers verify / ssl_servers_ca_file f", newCA},
+		{"f", "acme_ca_file f", newCA},
 	} {
 		withThreeVersions(t, c.name, c.lines, c.version, func(w *world, versions []string) {
 			unused := []string{"no difference", "warning: " + c.name + " has been replaced", "penctl replace " + c.name + "=FILE"}
@@ -94,6 +95,22 @@ func TestAnApplyWithoutADifferenceRecordsItsCopy(t *testing.T) {
 		w.revises("replace -", oneFile(0, "f", "timeout 4\n"), "revision 5\n")
 		apply("apply -", 2, "no difference: revision 5\n", "warning: f has been replaced")
 		apply("apply -", 0, "+ timeout 1\n", "warning: f goes back to an older version")
+	})
+}
+
+func TestAfterAnOlderProgramNoOlderVersionIsAnEditUntilOneIsRecorded(t *testing.T) {
+	withThreeVersions(t, "f", "include f", oneOf("timeout 1\n", "timeout 2\n", "timeout 3\n"), func(w *world, versions []string) {
+		n := w.nodes[0]
+		files := *n.revisions.WithFiles(n.state.View()).Files()
+		files.KnowsCopies = false
+		w.commit(n.revisions.Seal(n.state.View(), &files, "replace, control ann"))
+		w.revises("replace -", oneFile(0, "f", "timeout 4\n"), "revision 5\n")
+
+		w.put("f", versions[1]) // that program may have applied it without a difference
+		w.revises("apply -", w.site(baseSite, "include f"), "no difference: revision 6\n", "warning: f has been replaced")
+		w.revises("apply -", w.site(baseSite, "include f"), "no difference: revision 6\n", "warning: f has been replaced")
+		w.put("f", versions[2])
+		w.revises("apply -", w.site(baseSite, "include f"), "+ timeout 3\n", "warning: f goes back to an older version")
 	})
 }
 

@@ -68,6 +68,7 @@ func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
 	if d.NewText = !sameText(d.Files, d.current); !d.NewText {
 		d.Files.Pages, d.Files.Passwords = d.current.Pages, d.current.Passwords
 	}
+	d.Files.KnowsCopies = d.current.KnowsCopies || r.Applies()
 	switch {
 	case r.Rollback:
 		d.coverReturningLists()

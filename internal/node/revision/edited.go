@@ -16,15 +16,23 @@ import (
 // Operators edit texts, pages and CA files, and an edit may restore an older version. So only the copy
 // that was last applied counts as unchanged. Other files are renewed, and no older version returns.
 
-// isEditable reports whether a file of f is a text, a page or a CA file.
-func isEditable(f *state.Files, name string) bool {
+// editableFiles parses each revision at most once, since a site may have hundreds of renewed certificates.
+type editableFiles map[*state.Files][]config.Statement
+
+// has reports whether a file of f is a text, a page or a CA file.
+func (parsed editableFiles) has(f *state.Files, name string) bool {
 	if _, isText := f.Texts[name]; isText || slices.Contains(f.Pages, state.StoredPrefix+name) {
 		return true
 	}
 	if hasKey(f.Data[name]) || proxy.HasCRLs(f.Data[name]) {
 		return false
 	}
-	statements, _ := Statements(f) // it was valid when it was made
+	statements, known := parsed[f]
+	if !known {
+		statements, _ = Statements(f) // it was valid when it was made
+		statements = slices.DeleteFunc(statements, func(s config.Statement) bool { return s.Keyword.Name == "acl" }) // they are most of a long text
+		parsed[f] = statements
+	}
 	isReadBy := func(keywords ...string) bool {
 		return slices.ContainsFunc(statements, func(s config.Statement) bool {
 			return slices.Contains(keywords, s.Keyword.Name) && slices.ContainsFunc(s.Args, func(arg config.Value) bool {
@@ -37,7 +45,7 @@ func isEditable(f *state.Files, name string) bool {
 
 // chooseEditable decides about a superseded copy of an editable file, whose latest version from has.
 func (d *Draft) chooseEditable(from *state.Files, name string) {
-	if digest(d.source.supplied[name]) != from.Superseded[name][0] {
+	if d.current.KnowsCopies && digest(d.source.supplied[name]) != from.Superseded[name][0] {
 		d.tell(notice.KindWarning, "%s goes back to an older version: it differs from the copy that was last applied, so it counts as an edit", name)
 		return
 	}
@@ -45,12 +53,13 @@ func (d *Draft) chooseEditable(from *state.Files, name string) {
 	d.Notices = append(d.Notices, unusedCopy(name))
 }
 
-// Repetition is for an apply without Changes to the revision of that number. If it is the first to bring
-// the current version of a replaced file, it returns a revision that records this; otherwise nil. After
+// Repetition is for an apply without Changes to the revision of that number. If it brings another copy of
+// an editable file than the last one did, it returns a revision that records this; otherwise nil. After
 // the next replace, that copy would else pass for an edit.
 func (d *Draft) Repetition(number int) *state.Files {
+	editable := editableFiles{}
 	for name, versions := range d.current.Superseded {
-		if now := d.Files.Superseded[name]; len(now) > 0 && len(versions) > 0 && now[0] != versions[0] && isEditable(d.current, name) {
+		if now := d.Files.Superseded[name]; len(now) > 0 && len(versions) > 0 && now[0] != versions[0] && editable.has(d.current, name) {
 			files := *d.Files
 			files.Repeats = cmp.Or(d.current.Repeats, number)
 			return &files
@@ -60,8 +69,8 @@ func (d *Draft) Repetition(number int) *state.Files {
 }
 
 func unusedCopy(name string) notice.Notice {
-	return notice.Notice{Kind: notice.KindWarning, Text: name + " has been replaced in the cluster, so the copy that was last applied is not used: " +
-		"to install your copy, run penctl replace " + name + "=FILE"}
+	return notice.Notice{Kind: notice.KindWarning, Text: name + " has been replaced in the cluster, so your copy is not used: " +
+		"to install it, run penctl replace " + name + "=FILE"}
 }
 
 // UnusedCopies returns a warning for each editable file that has been replaced since it was last applied.
@@ -71,9 +80,10 @@ func (k *Keeper) UnusedCopies(v *state.View, dir string) (warnings []notice.Noti
 	if files == nil {
 		return nil
 	}
+	editable := editableFiles{}
 	for _, name := range slices.Sorted(maps.Keys(files.Superseded)) {
 		stored, inUse := contents(files, name)
-		if !inUse || !isEditable(files, name) {
+		if !inUse || !editable.has(files, name) {
 			continue
 		}
 		if applied := files.Superseded[name][0]; applied == noFile || applied == digest(stored) {
