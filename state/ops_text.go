@@ -24,6 +24,9 @@ func (o Set) String() string {
 	if o.Option == OptMaintenance && o.Value.text == "" {
 		text = "maintenance off"
 	}
+	if o.Option == OptFurtherPorts { // with its keyword, it would pass for the whole line
+		text = "further_ports " + o.Option.format(o.Value)
+	}
 	if o.Option.Global() {
 		return text
 	}

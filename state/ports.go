@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"iter"
@@ -150,22 +151,19 @@ func (s *Settings) HasPort(port uint16) bool {
 const SamePortWord = "same"
 
 // followListener gives the servers with SamePort the service's first port. Unless the service has several,
-// that is all that remains of the flag.
+// that is all that remains of the flag. Without a port of its own, it leaves them the last one.
 func (s *Service) followListener(several bool) {
 	port := s.Listen.Addr.Port()
-	if port == 0 {
-		return
-	}
 	for name, d := range s.Discoveries {
 		if d.SamePort {
-			d.Port, d.SamePort = port, several
+			d.Port, d.SamePort = cmp.Or(port, d.Port), several
 			s.Discoveries[name] = d
 		}
 	}
 	for i := Abuse; i < len(s.Servers); i++ {
 		if v := s.Server(i); v != nil && v.SamePort {
 			v, _ = s.makeSlot(i) // it exists
-			v.setAddress(v.Address, port)
+			v.setAddress(v.Address, cmp.Or(port, v.Port))
 			v.SamePort = several
 		}
 	}

@@ -101,6 +101,9 @@ func TestServersWithoutAPortFollowTheListener(t *testing.T) {
 
 	applyAt(t, m, 4000, Diff(m.View(), first)...)
 	same(t, "reverted", portsOfServers(m.View()), "21* 21* 21 21*")
+
+	applyAt(t, m, 5000, Set{"", OptListen, Bind(Listen{Text: "/run/ftp"})}, Set{"", OptFurtherPorts, Text("")})
+	same(t, "on a Unix socket", portsOfServers(m.View()), "21 21 21 21")
 }
 
 func TestMergeTakesPortAndFlagFromOneSide(t *testing.T) {
@@ -133,5 +136,12 @@ func TestMergeTakesPortAndFlagFromOneSide(t *testing.T) {
 func TestSeveralPortsNeedLevel9(t *testing.T) {
 	for _, o := range []Op{listenOps(21, "99")[1], serverOnPort(0, 21, true), SetDiscovery{Discovery: Discovery{SamePort: true}}} {
 		same(t, o.String(), RequiredLevel([]Op{o}), Level(9))
+	}
+}
+
+func TestTheTextOfFurtherPortsIsNoListenLine(t *testing.T) {
+	got := Set{Service: "ftp", Option: OptFurtherPorts, Value: Text("21000-21100")}.String()
+	if want := "service ftp further_ports 21000-21100"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
