@@ -25,6 +25,7 @@ type Finding struct {
 	Idle        bool `json:"-"` // it says that the line has no effect where it stands
 	AcrossRoute bool `json:"-"` // it says that a line acts, but not for clients that take a route
 	Guards      bool `json:"-"` // a line that refuses or encrypts misses clients, or a later one cancels it
+	Aside       bool `json:"-"` // a released file can get it, so it is a notice, and no line of a reply
 }
 
 // The severities. With an error pen does not start, but see Checker.Starting.

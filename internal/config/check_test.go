@@ -37,6 +37,8 @@ func TestCheckFindsWhatIsSetTwice(t *testing.T) {
 		{"server 0 address 10.0.0.2 port 80\n", `pen.conf:3:10: warning: server 0 address is set twice, and "10.0.0.1" of line 2 does not count: another server has another number`},
 		{"server 0 port 81\n", `pen.conf:3:10: warning: server 0 port is set twice, and "80" of line 2 does not count`},
 		{"listen 8081\n", `pen.conf:3:1: warning: listen is set twice, and "listen 8080" of line 1 does not count: for both ports write ` + "`listen 8080 8081`, or give each a `service` of its own"},
+		{"listen 9000-9100\n", `pen.conf:3:1: warning: listen is set twice, and "listen 8080" of line 1 does not count: for both ports write ` + "`listen 8080 9000-9100`, or give each a `service` of its own"},
+		{"listen 8443\nssl_certificate a.pem\n", `pen.conf:3:1: warning: listen is set twice, and "listen 8080" of line 1 does not count: another listener is a service of its own, see ` + "`service`"},
 		{"listen 127.0.0.1:8081\n", `pen.conf:3:1: warning: listen is set twice, and "listen 8080" of line 1 does not count: another listener is a service of its own, see ` + "`service`"},
 		{"timeout 4\ntimeout 5\n", `pen.conf:4:1: warning: timeout is set twice, and "timeout 4" of line 3 does not count`},
 		{"include more.conf\n", `more.conf:1:10: warning: server 0 address is set twice, and "10.0.0.1" of pen.conf:2:10 does not count: another server has another number`},

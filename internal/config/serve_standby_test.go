@@ -19,6 +19,7 @@ func TestCheckOfStandbysAndUsers(t *testing.T) {
 		"listen 80\ntrack 80 tcp":                          "", // another program can have that port on loopback
 		"listen 127.0.0.1:81\nserve_standby\ntrack 81 tcp": "",
 		"listen 80\nserve_standby":                         "only on virtual addresses: use listen *:80",
+		"listen 80 90-99\nserve_standby":                   "use listen *:80 90-99",
 		"listen *:80\nserve_standby\ntransparent":          "would reply to the holder",
 		"listen *:80\nserve_standby\nsource 10.0.0.10":     "would reply to the holder",
 		"listen 80\ntrack exec /a\ntrack_run_as root":      "",

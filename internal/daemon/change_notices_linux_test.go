@@ -1,11 +1,13 @@
 package daemon
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"pen/internal/base/notice"
 	"pen/internal/config"
+	"pen/internal/node/revision"
 )
 
 func TestNoticesAboutLinesWithoutEffect(t *testing.T) {
@@ -32,6 +34,12 @@ func TestNoticesAboutLinesWithoutEffect(t *testing.T) {
 
 		w.writeFile()
 		w.works("reload")
+		w.writeFile("acl bad permit 10.9.0.0/16 / acl bad deny 10.6.0.0/16 / client_acl bad")
+		_, err = d.Reload(ctx, "test", false)
+		want(err, "admits all unlisted clients", true)
+
+		w.writeFile()
+		w.works("reload")
 		w.writeFile(twoLists)
 		_, err = d.Reload(ctx, "test", false)
 		want(err, "client_acl is set twice", false)
@@ -47,5 +55,30 @@ func TestNoticesAboutLinesWithoutEffect(t *testing.T) {
 		}
 		_, err = d.Revert(ctx, "test", plan.View, false, false)
 		want(err, "client_acl is set twice", false)
+	})
+}
+
+func TestANewWarningAboutReleasedLinesStaysOutOfTheReply(t *testing.T) {
+	const warning = "final semicolon"
+	inWorld(t, single, false, func(w *world) {
+		w.changeOver()
+		w.put("f", "timeout 1\n")
+		site := w.site(baseSite, "include f / http / header response set A b;")
+		for _, c := range []struct {
+			upload   config.Upload
+			standing bool
+		}{{site, false}, {oneFile(0, "f", "timeout 2\n"), true}} {
+			ctx, list := notice.Collect(w.t.Context())
+			if _, err := w.nodes[0].daemon.Revise(ctx, "test", revision.Request{Upload: c.upload}, false, false); err != nil {
+				w.t.Fatal(err)
+			}
+			got := list.Take()
+			if !slices.ContainsFunc(got, func(n notice.Notice) bool { return strings.Contains(n.Text, warning) && n.Standing == c.standing }) {
+				w.t.Errorf("got the notices %v, want %q, only for a terminal: %t", got, warning, c.standing)
+			}
+		}
+		if reply := w.onSocket("replace -", oneFile(0, "f", "timeout 3\n")); strings.Count(reply, warning) != 1 {
+			w.t.Errorf("got %q, want %q only as a notice", reply, warning)
+		}
 	})
 }

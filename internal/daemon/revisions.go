@@ -78,7 +78,7 @@ func (d *daemon) reviseAt(ctx context.Context, now reload.State, by string, r re
 	}
 	ops := []state.Op{state.IfSeed{Sum: now.View.SeedSum()}}
 	if draft.NewText {
-		ops, err = d.mergeDraft(ctx, now, draft)
+		ops, err = d.mergeDraft(ctx, now, r, draft)
 	} else if r.Applies() {
 		ops, err = d.resolveAgain(ctx, now, draft)
 	}
@@ -182,7 +182,7 @@ func warnOfUnusedCertificates(ctx context.Context, v *state.View) {
 }
 
 // mergeDraft plans and checks the text of a draft as a reload would, and returns the merge.
-func (d *daemon) mergeDraft(ctx context.Context, now reload.State, draft *revision.Draft) ([]state.Op, error) {
+func (d *daemon) mergeDraft(ctx context.Context, now reload.State, r revision.Request, draft *revision.Draft) ([]state.Op, error) {
 	planner := config.Planner{Local: *d.local.Load(), Now: time.Now(), Resolve: resolveOnce(config.SystemResolver)}
 	plan, err := planner.Plan(ctx, draft.Statements)
 	if err != nil {
@@ -196,11 +196,7 @@ func (d *daemon) mergeDraft(ctx context.Context, now reload.State, draft *revisi
 	if err := d.process(ctx, now.View).Reload(&whole, draft.Statements); err != nil {
 		return nil, err
 	}
-	for _, f := range (config.Checker{}).Examine(plan, draft.Statements) {
-		if f.Severity == config.SeverityWarning && f.File != "" { // the others are about the node's own file
-			commands.AddNote(ctx, "warning: "+f.Err().Error())
-		}
-	}
+	tellOfFindings(ctx, r, config.Checker{}.Examine(plan, draft.Statements))
 	warnOfOlderReaders(ctx, draft.Statements, now.UsableLevel)
 	if statements, err := draft.LastStatements(); err == nil {
 		planner.AllowUnresolved = true // only its keywords count

@@ -15,7 +15,7 @@ import (
 type Notice struct {
 	Kind Kind   `json:"kind"`
 	Text string `json:"text"`
-	// Standing marks a hint that a sound site gets at every run of the command, see Advise.
+	// Standing marks a notice that a sound site gets at every run of the command, see Advise.
 	Standing bool `json:"standing,omitempty"`
 }
 
