@@ -139,6 +139,10 @@ func TestRecipeForPassiveFTP(t *testing.T) {
 	holder.says("further_port_failures 20\n", "counters")
 	holder.says("nothing to mend", "doctor")
 
+	holder.says("", "cluster", "transfer")
+	holder = s.holder(s.others(holder)...)
+	round() // the old holder still has the control connections
+
 	must(t, holder.PowerOff())
 	s.holder(s.others(holder)...)
 	for i := range users { // in another order, which would give them other servers
