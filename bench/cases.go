@@ -58,11 +58,9 @@ func (b benchmark) IsWebSocket() bool { return b.Protocol == load.WebSocket }
 // KeepsIdlers reports whether connections must outlast the default timeouts.
 func (b benchmark) KeepsIdlers() bool { return b.Memory || b.Idlers > 0 }
 
-// hasBaseline reports whether an older pen takes part. A crowd takes too long to prepare.
-func (b benchmark) hasBaseline() bool { return !b.isOwnPeer() && b.Idlers == 0 }
-
-// isOwnPeer reports whether pen is compared with a pen that lacks the case's feature.
-func (b benchmark) isOwnPeer() bool { return b.Password || b.Room }
+// hasBaseline reports whether an older pen takes part. With a password, pen is its own peer. A crowd
+// takes too long to prepare.
+func (b benchmark) hasBaseline() bool { return !b.Password && b.Idlers == 0 }
 
 // roundsPerStart is 1, unless the processes take too long to prepare for each round.
 func (b benchmark) roundsPerStart() int {
@@ -108,7 +106,6 @@ func benchmarks() []benchmark {
 		{Name: "http"},
 		{Name: "http-new", Shape: load.Shape{Life: 1, Each: 1}},
 		{Name: "http-basic", Shape: load.Shape{Password: true}, Peers: []string{}},
-		{Name: "http-key", Shape: load.Shape{Room: true}, Peers: []string{}},
 		{Name: "http-auth", Auth: true, Peers: []string{nginx}},
 		{Name: "https", Shape: https},
 		{Name: "tls-down", Shape: load.Shape{TLS: true, Down: load.MaxBody, Workers: 8, Each: 1}},

@@ -51,9 +51,6 @@ func (in *instance) Side() *instance {
 // ChecksPasswords reports whether the instance has restrictions. Its peer is a pen without them.
 func (in *instance) ChecksPasswords() bool { return in.Password && in.Role != report.Peer }
 
-// UsesKeys reports whether the instance keeps rooms together. Its peer goes by the address.
-func (in *instance) UsesKeys() bool { return in.Room && in.Role != report.Peer }
-
 // Users writes the file for `auth basic`, and returns its name.
 func (in *instance) Users() (string, error) { return in.configure("users") }
 

@@ -165,18 +165,14 @@ func (u *serviceUse) awaitsOwnRequests(f *frontend, x *httpExchange, at time.Tim
 	}
 	settings := f.settings.Load()
 	own, sticks := u.server, settings.RemembersClients()
-	switch {
-	case x.plan.cookies != nil:
+	if x.plan.cookies != nil {
 		own = f.backend.CookieServer(int(x.plan.named), x.from.addr, now)
-		sticks = own != nil
-	case x.plan.key().IsValid():
-		own = f.backend.KeyServer(x.plan.key(), now)
 		sticks = own != nil
 	}
 	if sticks && f.backend.IsFull(own) && at.Sub(u.began) < stallTime {
 		return true
 	}
-	if x.plan.cookies == nil && !x.plan.key().IsValid() { // the hard limit applies there, wherever the latest request has gone
+	if x.plan.cookies == nil { // the hard limit applies there, wherever the latest request has gone
 		own = f.backend.RememberedServer(x.from.addr, now)
 	}
 	return settings.Queue.Places == 0 && f.backend.AllFull(own, x.from.addr, now)

@@ -83,8 +83,8 @@ func (l *loop) startQuery(c *conn, w *authWait) {
 	h := l.openHTTP(q, requester{addr: c.client}, state.ForwardedOff, addrs)
 	h.decides, w.query.conn, q.phase = w, q, phaseConnecting
 	h.plan.naming = clientNamed // queries share connections, like the requests of a trusted peer
-	if rules := f.httpRules.Load(); rules != nil {
-		h.plan.findAffinity(rules, check.text)
+	if rules := f.httpRules.Load(); rules != nil && rules.cookies != nil {
+		h.plan.cookies, h.plan.named = rules.cookies, int32(rules.cookies.Server(check.text))
 	}
 	h.BeginOwn(check.text)
 	q.half[clientSide].read = uint64(len(check.text))

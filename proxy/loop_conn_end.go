@@ -151,7 +151,6 @@ func (l *loop) close(c *conn) {
 	}
 	rules.release(l, c)
 	l.uncountClient(c)
-	l.releaseKey(c)
 	if c.half[clientSide].is(speaksHTTP) {
 		l.closeServerHalf(c)
 		if stream {

@@ -79,7 +79,6 @@ func (l *loop) relayHTTP(c *conn) {
 func (l *loop) startTunnel(c *conn, h *httpState) {
 	d := &c.half[clientSide]
 	d.pending, h.unparsed = h.unparsed, nil
-	l.holdKey(c, h)
 	l.closeHTTP(c)
 	c.half[serverSide].awaitRest() // a greeting may follow the 101
 }
@@ -218,7 +217,7 @@ func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 		if !h.stays(c.frontend, c.server, l.stateTime) {
 			return false
 		}
-		h.noteKept(c.frontend, c.server, l.stateTime)
+		c.frontend.backend.NoteRequest(c.client, l.stateTime)
 		if h.headDone(c.frontend); l.onRequest != nil {
 			l.reportRequest(c, head)
 		}

@@ -16,9 +16,6 @@ func (l *loop) enqueue(c *conn) bool {
 	}
 	index, gen := c.index, h.gen
 	w := &backend.Waiter{ListenerPort: l.listenerPort(c)}
-	if c.selection.IsByKey() {
-		w.Key = l.http.at(index).plan.key()
-	}
 	w.Resume = func(sel backend.Selection, v *backend.Server) bool {
 		return l.post(func(l *loop) {
 			if l.queued[index] != w || l.conns.at(index).half[clientSide].gen != gen {

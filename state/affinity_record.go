@@ -30,33 +30,27 @@ func (l *link) load() link   { return link(atomic.LoadUint32((*uint32)(l))) }
 func (l *link) store(v link) { atomic.StoreUint32((*uint32)(l), uint32(v)) }
 
 // key is a client as the table knows it: the 16 bytes of its address, mapped if
-// it is IPv4, or those of a KeyClient. All clients without an address are one.
+// it is IPv4. All clients without an address are one.
 type key struct {
 	hi, lo uint64
-	kind   data // 0 for an address, or one of dataKinds
+	none   bool
 }
 
 func keyOf(a netip.Addr) key {
 	if !a.IsValid() {
-		return key{kind: dataNone}
+		return key{none: true}
 	}
 	hi, lo := addrWords(a)
-	if IsKey(a) {
-		return key{hi, lo, dataDigest}
-	}
 	return key{hi: hi, lo: lo}
 }
 
 func (k key) addr() netip.Addr {
-	if k.kind == dataNone {
+	if k.none {
 		return netip.Addr{}
 	}
 	var b [16]byte
 	binary.BigEndian.PutUint64(b[:8], k.hi)
 	binary.BigEndian.PutUint64(b[8:], k.lo)
-	if k.kind == dataDigest {
-		return keyClientOf(b)
-	}
 	return netip.AddrFrom16(b).Unmap()
 }
 
@@ -65,19 +59,20 @@ func (k key) addr() netip.Addr {
 type data uint64
 
 const (
-	dataTaken  data = 1 << 63
-	dataNone   data = 1 << 62 // the key is that of clients without an address
-	dataDigest data = 1 << 61 // the key is that of a KeyClient
-
-	dataKinds = dataNone | dataDigest
+	dataTaken data = 1 << 63
+	dataNone  data = 1 << 62 // the key is that of clients without an address
 )
 
 func dataOf(k key, server int, used uint32) data {
-	return (dataTaken | k.kind).with(server, used)
+	d := dataTaken
+	if k.none {
+		d |= dataNone
+	}
+	return d.with(server, used)
 }
 
 func (d data) with(server int, used uint32) data {
-	return d&(dataTaken|dataKinds) | data(uint16(int16(server)))<<32 | data(used)
+	return d&(dataTaken|dataNone) | data(uint16(int16(server)))<<32 | data(used)
 }
 
 func (d data) used() uint32 { return uint32(d) }
@@ -88,13 +83,13 @@ func (r *record) store(d data) { atomic.StoreUint64((*uint64)(&r.data), uint64(d
 
 // key is for the machine, which needs no atomic loads.
 func (r *record) key() key {
-	return key{hi: r.hi, lo: r.lo, kind: r.data & dataKinds}
+	return key{hi: r.hi, lo: r.lo, none: r.data&dataNone != 0}
 }
 
 // holds reports whether the record is about k.
 func (r *record) holds(k key) bool {
 	return atomic.LoadUint64(&r.lo) == k.lo && atomic.LoadUint64(&r.hi) == k.hi &&
-		r.load()&(dataTaken|dataKinds) == dataOf(k, 0, 0)
+		r.load()&(dataTaken|dataNone) == dataOf(k, 0, 0)
 }
 
 // write assigns the record to another client.
@@ -115,7 +110,7 @@ func (r *record) read() (k key, d data, ok bool) {
 		k.hi, k.lo = atomic.LoadUint64(&r.hi), atomic.LoadUint64(&r.lo)
 		d = r.load()
 		if before&1 == 0 && atomic.LoadUint32(&r.version) == before {
-			k.kind = d & dataKinds
+			k.none = d&dataNone != 0
 			return k, d, d&dataTaken != 0
 		}
 	}

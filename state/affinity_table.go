@@ -37,7 +37,7 @@ type Table struct {
 
 // Entry is what a table knows about one client.
 type Entry struct {
-	Client netip.Addr // invalid: the clients on Unix sockets; see also IsKey
+	Client netip.Addr // invalid: the clients on Unix sockets
 	Slot   int
 	Server int  // index of the server, or Emergency, Abuse, None
 	Used   Time // when the client was last seen, to the second
@@ -83,8 +83,6 @@ func (t *Table) LookupRetained(client netip.Addr) (Entry, bool) {
 		case !sure:
 		case !found:
 			return Entry{}, false
-		case k.kind == dataDigest: // k.addr would have to look up the zone
-			return Entry{Client: client, Slot: int(slot), Server: d.server(), Used: Time(d.used()) * 1000}, true
 		default:
 			return entryOf(slot, k, d), true
 		}

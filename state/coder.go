@@ -157,7 +157,6 @@ const (
 	addrIPv4  = 4
 	addrIPv6  = 6
 	addrZoned = 7
-	addrKey   = 8 // only for a client, see coder.client
 )
 
 func (c *coder) addr(v *netip.Addr) {

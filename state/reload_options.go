@@ -58,11 +58,10 @@ func (s *Settings) method() method {
 type stickiness struct {
 	off    bool
 	cookie string
-	key    KeySource
 }
 
 func (s *Settings) stickiness() stickiness {
-	return stickiness{s.RoundRobin || s.WeightedRoundRobin == WeightedOn, s.HTTP.Cookie, s.HTTP.Key}
+	return stickiness{s.RoundRobin || s.WeightedRoundRobin == WeightedOn, s.HTTP.Cookie}
 }
 
 // KeepChosenMethods returns a copy of base with which a merge keeps the method that a command has chosen
@@ -106,8 +105,7 @@ func (s *Settings) mergeMethod(base, want, have *Settings) {
 		sticky = want
 	}
 	s.Hash, s.LeastConn, s.Weight, s.Prio = balance.Hash, balance.LeastConn, balance.Weight, balance.Prio
-	s.WeightedRoundRobin, s.RoundRobin = balance.WeightedRoundRobin, sticky.RoundRobin
-	s.HTTP.Cookie, s.HTTP.Key = sticky.HTTP.Cookie, sticky.HTTP.Key
+	s.WeightedRoundRobin, s.RoundRobin, s.HTTP.Cookie = balance.WeightedRoundRobin, sticky.RoundRobin, sticky.HTTP.Cookie
 	// WeightedOn is a part of both.
 	switch off := sticky.stickiness().off; {
 	case s.WeightedRoundRobin != WeightedOn:

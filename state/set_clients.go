@@ -63,7 +63,7 @@ func (c *coder) visits(all *[]Visit) {
 			*all = append(*all, Visit{})
 		}
 		v := (*all)[i]
-		c.client(&v.Client)
+		c.addr(&v.Client)
 		c.int(&v.Server)
 		c.uint32(&v.Ago)
 		if c.reading {

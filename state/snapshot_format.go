@@ -131,7 +131,7 @@ type snapshotClient struct {
 // code codes the time as the difference to that of the row before.
 func (s *snapshotClient) code(c *coder, last *uint32) {
 	c.uint32(&s.slot)
-	c.client(&s.client)
+	c.addr(&s.client)
 	c.int(&s.server)
 	d := int64(s.used) - int64(*last)
 	c.int64(&d)

@@ -155,7 +155,6 @@ func TestStructure(t *testing.T) {
 			"service web servers", "0 addr /run/a port 1 b port 1 conn 2\n",
 			`{"servers":[{"addr":"/run/a port 1 b","conn":2,"port":1,"server":0}]}`,
 		},
-		{"key a", "service web known yes server 1 used 3\n", `{"services":[{"known":"yes","server":1,"service":"web","used":3}]}`},
 		{"recent 60", "127.0.0.1 connects 3 sx 18446744073709551615 rx 6\n", `{"clients":[{"client":"127.0.0.1","connects":3,"rx":6,"sx":18446744073709551615}]}`},
 		{"recent", " connects 3 sx 3 rx 6\n", `{"clients":[{"client":null,"connects":3,"rx":6,"sx":3}]}`},
 		{

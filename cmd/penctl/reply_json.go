@@ -31,7 +31,6 @@ var replyParsers = map[string]func(reply string) (any, bool){
 	"client":       func(reply string) (any, bool) { return replies.Client(reply) },
 	"cluster":      clusterReply,
 	"events":       events,
-	"key":          rows("services", keyRow),
 	"server":       server,
 	"servers":      rows("servers", serverRow),
 	"machine":      rows("servers", serverRow),
@@ -272,10 +271,6 @@ func recentRow(line string) (object, bool) {
 		return nil, false
 	}
 	return pairs(m[2], object{"client": addr(m[1])}), true
-}
-
-func keyRow(line string) (object, bool) {
-	return pairs(line, object{}), strings.HasPrefix(line, "service ")
 }
 
 func serviceRow(line string) (object, bool) {

@@ -7,8 +7,8 @@ import (
 	"pen/state"
 )
 
-// `balance` and `sticky` each set all the switches that they stand for, so none of these can override
-// them unnoticed. Only the source of a key is stored under the name `sticky`.
+// `balance` and `sticky` are no settings of their own. Each sets all the switches that it stands for,
+// so none of these can override it unnoticed.
 
 var balanceKeyword = Keyword{
 	Name: "balance", Kind: KindReplicated, PerService: true, NotOriginal: true,
@@ -28,8 +28,8 @@ var balanceKeyword = Keyword{
 
 var stickyKeyword = Keyword{
 	Name: "sticky", Kind: KindReplicated, PerService: true, NotOriginal: true,
-	Args:  []Arg{{Name: "MODE", Type: TypeEnum, Among: []string{"address", "off", "cookie", "query", "header"}}, {Name: "NAME", Type: TypeText, Optional: true}},
-	Help:  "what keeps a client on its server: address, cookie NAME, query NAME, header NAME, off",
+	Args:  []Arg{{Name: "MODE", Type: TypeEnum, Among: []string{"address", "off", "cookie"}}, {Name: "NAME", Type: TypeText, Optional: true}},
+	Help:  "keep a client on its server by its address, by pen's own cookie NAME, or not at all",
 	check: checkSticky, ops: stickyOps, reply: queryReply(stickyOf),
 }
 
@@ -39,27 +39,16 @@ var spelledBy = map[string][]string{
 	"sticky":  {"roundrobin", "cookie"},
 }
 
-// stickyNames says what the modes that take a name call it.
-var stickyNames = map[string]string{"cookie": "cookie", "query": "parameter", "header": "header"}
-
 func checkSticky(s *Statement) *Error {
-	if len(s.Args) == 0 {
-		return nil
-	}
-	var err error
-	switch mode := s.Args[0].Text; {
-	case stickyNames[mode] == "" && len(s.Args) > 1:
-		return &Error{Pos: s.at(1), What: "only sticky cookie, query or header takes a name", Want: "the end of the line"}
-	case stickyNames[mode] == "":
-	case len(s.Args) == 1:
-		return &Error{Pos: s.at(0), What: "sticky " + mode + " without a value", Want: "the name of the " + stickyNames[mode]}
-	case mode == "cookie":
-		err = state.CheckCookieName(s.Args[1].Text)
-	default:
-		_, err = state.ParseKeySource(strings.Join(s.texts(0), " "))
-	}
-	if err != nil {
-		return &Error{Pos: s.at(1), What: "sticky " + s.Args[0].Text + ": " + err.Error()}
+	switch cookie := len(s.Args) > 0 && s.Args[0].Text == "cookie"; {
+	case cookie && len(s.Args) == 1:
+		return &Error{Pos: s.at(0), What: "sticky cookie without a value", Want: "the name of the cookie"}
+	case cookie:
+		if err := state.CheckCookieName(s.Args[1].Text); err != nil {
+			return &Error{Pos: s.at(1), What: "sticky cookie: " + err.Error()}
+		}
+	case len(s.Args) > 1:
+		return &Error{Pos: s.at(1), What: "only sticky cookie takes a name", Want: "the end of the line"}
 	}
 	return nil
 }
@@ -91,16 +80,9 @@ func stickyOps(s *Statement, e *environment) ([]state.Op, error) {
 	if len(s.Args) == 0 {
 		return nil, nil
 	}
-	mode, cookie, key := s.Args[0].Text, "", ""
-	switch mode {
-	case "cookie":
-		cookie = s.Args[1].Text
-	case "query", "header":
-		key = strings.Join(s.texts(0), " ")
-	}
-	ops := []state.Op{set(s, state.OptRoundRobin, state.Bool(mode == "off")), set(s, state.OptCookie, state.Text(cookie))}
-	if key != "" || e.draft.service(s.Service).keyed { // an older node does not know the option
-		ops = append(ops, set(s, state.OptStickyKey, state.Text(key)))
+	ops := []state.Op{
+		set(s, state.OptRoundRobin, state.Bool(s.Args[0].Text == "off")),
+		set(s, state.OptCookie, state.Text(strings.Join(s.texts(1), ""))),
 	}
 	if e.draft.service(s.Service).turns == state.WeightedOn {
 		ops = append(ops, set(s, state.OptWeightedRoundRobin, state.Int(int(state.WeightedSticky))))
@@ -131,8 +113,6 @@ func stickyOf(s *state.Settings) string {
 	switch {
 	case s.HTTP.Cookie != "":
 		return "cookie " + s.HTTP.Cookie
-	case s.StickyKey().Name != "":
-		return s.StickyKey().String()
 	case s.RemembersClients():
 		return "address"
 	}

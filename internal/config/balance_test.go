@@ -3,12 +3,12 @@ package config
 import "testing"
 
 func TestBalanceAndStickyOverrideAllSwitches(t *testing.T) {
-	for _, before := range []string{"", "prio\nweight\nleastconn\nhash compat\nroundrobin\ncookie old\n", "weighted_roundrobin\n", "sticky header Old\n"} {
+	for _, before := range []string{"", "prio\nweight\nleastconn\nhash compat\nroundrobin\ncookie old\n", "weighted_roundrobin\n"} {
 		for method, switches := range map[string]string{
 			"roundrobin": "", "weighted_roundrobin": "weighted_roundrobin sticky", "leastconn": "leastconn",
 			"weight": "weight", "prio": "prio", "hash": "hash", "hash machine": "hash machine",
 		} {
-			for mode, more := range map[string]string{"address": "", "off": "roundrobin", "cookie a": "cookie a", "query a": "sticky query a"} {
+			for mode, more := range map[string]string{"address": "", "off": "roundrobin", "cookie a": "cookie a"} {
 				of := func(text string) (reply [2]string, all any) {
 					s := plan(t, read(t, text)).View.Service("").Settings
 					return [2]string{balanceOf(&s), stickyOf(&s)}, s

@@ -42,7 +42,7 @@ func TestOptionsThatTheEngineIgnoresAreWarnedAbout(t *testing.T) {
 
 func TestEveryOptionIsWritten(t *testing.T) {
 	s := &state.Service{Name: state.DefaultService, Settings: state.Defaults()}
-	s.Listen.Text, s.HTTP.Key.Name = "80", "room"
+	s.Listen.Text = "80"
 	lines := append(serviceLines(s), globalLines(state.New().View())...)
 	for _, o := range state.Options() {
 		if !slices.ContainsFunc(lines, func(l settingLine) bool { return strings.TrimPrefix(l.subject, s.Name+"/") == o.String() }) {
@@ -109,7 +109,6 @@ func TestLinesThatCannotAct(t *testing.T) {
 		{front + "header request remove A; " + shop + "no header request a", "8 service shop: no header has no effect on the rules of a listening service: it belongs in service front", false},
 		{"defaults; header response add A b; " + front + shop + "no header response A", "", false},
 		{front + "health tcp; " + shop, "5 service front: health has no effect without servers", false},
-		{front + "sticky query a; " + shop, "5 service front: sticky has no effect without servers", false},
 		{front + "sticky cookie a; " + shop, "5 service front: sticky has no effect without servers", false},
 		{front + "idle_timeout 9; " + shop, "5 service front: idle_timeout has no effect on routed clients: it belongs in service shop", false},
 		{front + "emergency 10.0.0.9:80; " + shop, "5 service front: emergency has no effect, because route * sends all clients to service shop", false},

@@ -21,13 +21,6 @@ var clientKeyword = Keyword{
 	},
 }
 
-// keyKeyword is the control command `key`, which shows the entry of a key.
-var keyKeyword = Keyword{
-	Name: "key", Kind: KindRead, PerService: true, Contexts: InControl, NotOriginal: true,
-	Args: []Arg{{Name: "VALUE", Type: TypeWords}},
-	Help: "show the server of a key of sticky query or sticky header",
-}
-
 // ClientAddress parses a client's address in any form that logs or users have: with a port, in
 // brackets, IPv4-mapped, with a zone.
 func ClientAddress(text string) (netip.Addr, bool) {

@@ -35,7 +35,6 @@ var queryKeywords = []Keyword{
 		Name: "pid", Kind: KindRead, Contexts: InControl | InArgs, Help: "show the process ID",
 		reply: func(*Statement, *state.View, *Local) string { return lineInt(os.Getpid()) },
 	},
-	keyKeyword,
 	machineKeyword,
 	notOriginal(queryKeyword("rebalance", "spread the remembered clients evenly over the servers, without closing connections")),
 	queryKeyword("recent", "list the clients of the last SECONDS, by default 300", optionalInt("SECONDS")),

@@ -23,8 +23,6 @@ func (c *checks) follow(s *state.Service) {
 		c.warnf(at, "follow %s: with roundrobin that service gives its clients another server each time", s.Follow)
 	case other.HTTP.Cookie != "" && !shareCookie(s, other):
 		c.noticef(at, "follow %s: that service goes by its cookie, not by address, so a client may get another machine here: use `sticky address` there", s.Follow)
-	case !s.StickyKey().Equal(other.StickyKey()):
-		c.warnf(at, "follow %s has no effect on requests with a key: that service has sticky %s, and this one sticky %s", s.Follow, stickyOf(&other.Settings), stickyOf(&s.Settings))
 	case Direct(other):
 		c.warnf(at, "follow %s has no effect: with dsr_if that service remembers no clients", s.Follow)
 	case !sharesMachine(s, other):

@@ -369,9 +369,6 @@ func (d *daemon) readPredecessor(m hotupgrade.Message) {
 	case hotupgrade.Learned:
 		c, err := state.Decode(m.Data)
 		if err == nil {
-			if wait.IsClosed(d.predecessor.yours) { // it renews its tunnels' keys, and hears of no move
-				d.state.View().KeepKnownKeys(c)
-			}
 			var res state.Result
 			res, err = d.state.Propose(context.Background(), c)
 			err = errors.Join(err, res.Err)

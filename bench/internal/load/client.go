@@ -50,17 +50,12 @@ type client struct {
 	reader  *bufio.Reader
 	age     int // of the connection, in operations
 	cookies string
-	room    string // the query that names it, or nothing
 	answer  [512]byte
 }
 
 func newClient(t *target) *client {
 	// A random age keeps the clients from reconnecting all at once.
-	c := &client{target: t, reader: bufio.NewReader(nil), age: rand.N(max(t.Life, 1))}
-	if t.Room {
-		c.room = fmt.Sprint("?user=ann&room=meeting-", rand.N(t.Sources))
-	}
-	return c
+	return &client{target: t, reader: bufio.NewReader(nil), age: rand.N(max(t.Life, 1))}
 }
 
 func (c *client) connect() (err error) {
@@ -153,7 +148,7 @@ func (c *client) request() error {
 		method = "POST"
 		headers += fmt.Sprintf("Content-Length: %d\r\n", c.Up)
 	}
-	_, err := fmt.Fprintf(c.conn, "%s %s/%d%s HTTP/1.1\r\nHost: %s\r\n%s\r\n", method, path, c.Down, c.room, host, headers)
+	_, err := fmt.Fprintf(c.conn, "%s %s/%d HTTP/1.1\r\nHost: %s\r\n%s\r\n", method, path, c.Down, host, headers)
 	if err == nil && c.Up > 0 {
 		_, err = c.conn.Write(filler[:c.Up])
 	}

@@ -31,7 +31,6 @@ type Shape struct {
 	Protocol Protocol
 	TLS      bool // version 1.3 with X25519, never resumed
 	Password bool // requests of HTTP/1 have the password "secret" of the user ann
-	Room     bool // requests of HTTP/1 name their client's room in the query
 	Browser  bool // a browser's headers, cookies and several paths
 	Down, Up int  // bytes in the bodies of HTTP, at most MaxBody
 	Life     int  // operations per connection; 0: no limit

@@ -27,7 +27,7 @@ func (h *Handler) Forbidden() uint64 { return h.forbidden.Load() }
 // command is restricted by default.
 func (h *Handler) levelFor(r request) control.Level {
 	switch r.name() {
-	case "bans", "client", "config", "connection", "counters", "diff", "doctor", "events", "facts", "help", "key", "mode", "pid",
+	case "bans", "client", "config", "connection", "counters", "diff", "doctor", "events", "facts", "help", "mode", "pid",
 		"recent", "servers", "services", "socket", "status",
 		"cluster", "cluster diff", "cluster digest", "cluster json", "cluster log":
 		return control.Read

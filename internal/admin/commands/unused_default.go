@@ -52,7 +52,7 @@ func entriesOf(v *state.View, s *state.Service) (all []*state.Service) {
 // executeAmong carries out a request that would go to the unused default.
 func (h *Handler) executeAmong(ctx context.Context, r request, named []*state.Service) error {
 	switch name := r.name(); {
-	case name == "client", name == "connections", name == "counters", name == "key", name == "recent": // they cover all by themselves
+	case name == "client", name == "connections", name == "counters", name == "recent": // they cover all by themselves
 		return h.executeIn(ctx, r)
 	case name == "server" && state.CheckServerName(r.arg(0)) == nil:
 		s, err := serviceOfServer(named, r)

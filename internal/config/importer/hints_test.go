@@ -5,9 +5,6 @@ import "testing"
 func TestNotesPointToWordsThatAreNotTranslated(t *testing.T) {
 	const sni = "mode tcp; use_backend b if { req.ssl_sni a.org }; backend b; server b 10.0.0.2:443"
 	for _, c := range []translation{
-		{"parameter", "balance url_param room", []string{"danger: balance", "note: url_param: with `http`, `sticky query NAME`"}},
-		{"header", "stick on req.hdr(X-Tenant)", []string{"danger: stick", "`sticky header NAME`"}},
-		{"no key", "balance uri", []string{"danger: balance", "!`sticky "}},
 		{"new prefix", `http-request replace-path /v2/(.*) /api/\1`, []string{"UNRESOLVED", "strip PREFIX`"}},
 		{"no TLS", sni, []string{"`route @nontls SERVICE`"}},
 		{"id", "unique-id-format %ci", []string{"$request_id"}},

@@ -137,9 +137,6 @@ func NewLines(last, now *config.Plan) (lines []state.Set) {
 		implied := set.Option == state.OptHash && slices.Contains(now.ImpliedHash, set.Service)
 		if ok && !implied && !known[keyOf(set)] {
 			lines = append(lines, set)
-			if set.Option == state.OptCookie { // `sticky` omits the key unless the file has one
-				lines = append(lines, state.Set{Service: set.Service, Option: state.OptStickyKey})
-			}
 		}
 	}
 	return lines

@@ -21,8 +21,7 @@ type Client struct {
 }
 
 // All returns the known clients: first those of the table in slot order, then those without a slot
-// yet (Slot is -1) in order of last use. Only the overlay is copied. It omits keys, which a reader of
-// a report would take for addresses.
+// yet (Slot is -1) in order of last use. Only the overlay is copied.
 func (at *Table) All(now state.Time) iter.Seq[Client] {
 	at.settle()
 	return at.all(now)
@@ -40,7 +39,7 @@ func (at *Table) all(now state.Time) iter.Seq[Client] {
 				c.Server, c.Used = r.server, r.used
 				delete(recent, e.Client)
 			}
-			if expired(c.Used, now, tracking) || state.IsKey(e.Client) {
+			if expired(c.Used, now, tracking) {
 				continue
 			}
 			var t clientCounters
@@ -54,7 +53,7 @@ func (at *Table) all(now state.Time) iter.Seq[Client] {
 		}
 		for _, client := range order {
 			r, ok := recent[client]
-			if !ok || expired(r.used, now, tracking) || state.IsKey(client) {
+			if !ok || expired(r.used, now, tracking) {
 				continue
 			}
 			c := Client{Slot: -1, Client: client, Server: r.server, Used: r.used}

@@ -46,7 +46,6 @@ type overlayEntry struct {
 	counters    clientCounters // counts not yet moved to a slot
 	next, prev  int32          // used later, and earlier
 	fresh       bool           // the table does not have the client
-	chosen      bool           // this node has given it that server
 	inBatch     bool           // in the batch that is being proposed
 	changed     bool           // modified since that batch was built
 }
@@ -165,7 +164,7 @@ func (o *overlay) end(newest bool, limit int, mark func(*overlayEntry)) (copies 
 			if n.firstSerial <= began {
 				share--
 				mark(n)
-				copies = append(copies, visit{n.client, n.used, n.serial, n.firstSerial, n.server, n.fresh, n.chosen, share == 0})
+				copies = append(copies, visit{n.client, n.used, n.serial, n.firstSerial, n.server, n.fresh, share == 0})
 			}
 			return share > 0
 		})
@@ -187,7 +186,7 @@ type visit struct {
 	used                state.Time
 	serial, firstSerial uint64
 	server              int
-	fresh, chosen       bool
+	fresh               bool
 	endsShare           bool // its shard may have further entries, which were not copied
 }
 

@@ -235,7 +235,6 @@ func (at *Table) Flush(ctx context.Context) error {
 // arrival, because slots are assigned in that order, as in the original.
 //
 // Every visit names its server, because the table may have dropped the client when the batch arrives.
-// The exception is a key that was only used: see usesKnownKey.
 func (at *Table) collect(now state.Time) (batch []visit, visits []state.Visit) {
 	oldest, size := at.overlay.end(false, batchMax, func(n *overlayEntry) { n.inBatch, n.changed = true, false })
 	batch, visits = oldest[:size], make([]state.Visit, 0, size)
@@ -245,8 +244,6 @@ func (at *Table) collect(now state.Time) (batch []visit, visits []state.Visit) {
 		v := batch[i].at(now)
 		if batch[i].fresh {
 			fresh = append(fresh, newClient{batch[i].firstSerial, v})
-		} else if at.usesKnownKey(&batch[i], now) {
-			v.Server = state.KeepServer
 		}
 		visits = append(visits, v)
 	}
@@ -260,17 +257,6 @@ func (at *Table) collect(now state.Time) (batch []visit, visits []state.Visit) {
 		visits = append(arrivals, visits...)
 	}
 	return batch, visits
-}
-
-// usesKnownKey reports whether v is of a key that the table has, and that this node has not moved. An
-// address comes to one node at a time, but a key is in use on several. One that is cut off goes on
-// renewing the keys of its dead tunnels, and must not undo the moves that it has missed.
-func (at *Table) usesKnownKey(v *visit, now state.Time) bool {
-	if !state.IsKey(v.client) || v.chosen {
-		return false
-	}
-	e, known := at.lookup(v.client, now)
-	return known && e.Server != state.None
 }
 
 // newClient is a client that the table does not have.

@@ -58,7 +58,7 @@ func (s *Service) assign(sel *Selection, v *Server, client netip.Addr, now state
 		v.silentTriedAt.Store(int64(now))
 	}
 	s.current.Store(int32(v.index))
-	if (int(sel.remembered) != v.index || sel.tries > 1) && sel.isByAddress() {
+	if (int(sel.remembered) != v.index || sel.tries > 1) && !sel.isIdler() && sel.clientSlot != byCookie {
 		if sel.remembered != state.None && s.reporter.draining.Load() {
 			return
 		}
@@ -70,7 +70,7 @@ func (s *Service) assign(sel *Selection, v *Server, client netip.Addr, now state
 // still there when they all return.
 func (s *Service) restoreAffinity(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) {
 	own := int(sel.remembered)
-	if sel.tries == 0 || !sel.isByAddress() || !cfg.usable(own) || !cfg.RemembersClients() || s.reporter.draining.Load() {
+	if sel.tries == 0 || sel.clientSlot == byCookie || !cfg.usable(own) || !cfg.RemembersClients() || s.reporter.draining.Load() {
 		return
 	}
 	if last := cfg.slot(s.affinity.ServerOf(client, now)); last != nil && last.server.index != own && last.server.failedAt.Load() != 0 {

@@ -58,11 +58,10 @@ func (cfg *serviceConfig) waitsForCookieServer(sel *Selection, client netip.Addr
 		cfg.takesBack(int(sel.index), client, now) && cfg.passes(hangFilter, sel, cfg.slots[sel.index].server, client)
 }
 
-// isOwnServerFull reports whether a queued request has to go on waiting for the server of its cookie
-// or key.
-func (cfg *serviceConfig) isOwnServerFull(sel *Selection, client netip.Addr, now state.Time) bool {
+// isCookieServerFull reports whether a queued request has to go on waiting for its cookie's server.
+func (cfg *serviceConfig) isCookieServerFull(sel *Selection, client netip.Addr, now state.Time) bool {
 	named := int(sel.remembered)
-	if sel.isByAddress() || !cfg.usable(named) {
+	if sel.clientSlot != byCookie || !cfg.usable(named) {
 		return false
 	}
 	own, slot := Selection{index: sel.remembered, remembered: sel.remembered}, &cfg.slots[named]

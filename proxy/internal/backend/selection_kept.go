@@ -18,8 +18,9 @@ import (
 func (s *Service) IsLeaving(v *Server, now state.Time) bool { return s.config.Load().isLeaving(v, now) }
 
 func (cfg *serviceConfig) isLeaving(v *Server, now state.Time) bool {
+	slot, wanted := cfg.slot(v.index), v.operatorState()
 	switch {
-	case cfg.isOut(v, now):
+	case cfg.isRemoved(v), wanted == state.Leave, wanted == state.Maint, v.isDisabled(now), cfg.isDown(v):
 		return true
 	case cfg.Protocol == state.UDP && v.index == state.Emergency && cfg.hasSoundServer(now):
 		return true // no check would show that this server has failed, and a flow may never end
@@ -28,13 +29,7 @@ func (cfg *serviceConfig) isLeaving(v *Server, now state.Time) bool {
 		// `transparent` each flow gets its own, and the server may reject just one client.
 		return v.isBlacklisted(now, cfg.Blacklist) && (!cfg.Transparent || v.hasOperatorMark())
 	}
-	return cfg.isRelieved(cfg.slot(v.index), now) // a mark is about new connections, and this one works
-}
-
-// isOut reports whether an operator or a check has taken v away from its own clients too.
-func (cfg *serviceConfig) isOut(v *Server, now state.Time) bool {
-	wanted := v.operatorState()
-	return cfg.isRemoved(v) || wanted == state.Leave || wanted == state.Maint || v.isDisabled(now) || cfg.isDown(v)
+	return cfg.isRelieved(slot, now) // a mark is about new connections, and this one works
 }
 
 func (cfg *serviceConfig) isRemoved(v *Server) bool {

@@ -47,26 +47,11 @@ func (s *Service) pause(sel *Selection, awaiting stage) {
 	sel.pauses++
 }
 
-// continuePause begins, prolongs or ends a pause. If decided is false, the selection goes on now.
-func (s *Service) continuePause(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) (mustWait, decided bool) {
-	switch {
-	case sel.stage == awaitingAny && !s.isWorthAnotherTry(cfg, sel, client, now):
-		return s.waitOrRefuse(cfg, sel, client, now), true
-	case sel.stage == awaitingAny, sel.stage == awaitingOwn:
-		s.startOver(sel, client, now)
-	case cfg.retriesOwn(sel, now) && s.pauseBudget.take(s.connSlots(cfg), now):
-		s.pausesEnd.Store(int64(cfg.slots[sel.index].server.firstFailure()) + cfg.longestRetries().Milliseconds())
-		s.pause(sel, awaitingOwn)
-		return true, true
-	}
-	return false, false
-}
-
 // startOver makes a new first choice after a pause. Another connection of the client may have found
 // it a server meanwhile.
 func (s *Service) startOver(sel *Selection, client netip.Addr, now state.Time) {
 	known, pauses := int(sel.remembered), sel.pauses
-	if sel.isByAddress() {
+	if sel.clientSlot != byCookie {
 		known = s.affinity.ServerOf(client, now)
 	}
 	*sel = s.newSelection(client, 0, known, int(sel.clientSlot), now, false)

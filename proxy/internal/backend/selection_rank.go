@@ -93,7 +93,7 @@ func (s *Service) restartIfOutdated(cfg *serviceConfig, sel *Selection, client n
 	if sel.tries == 0 || sel.tries == math.MaxUint8 || sel.stage == exhausted || cfg.Stubborn || !cfg.usable(int(sel.index)) {
 		return
 	}
-	if sel.tries == 1 && cfg.RemembersClients() && sel.isByAddress() {
+	if sel.tries == 1 && cfg.RemembersClients() && !sel.isIdler() && sel.clientSlot != byCookie {
 		known := s.affinity.ServerOf(inet.Canonical(client), now)
 		if known != int(sel.remembered) && known != int(sel.index) && cfg.usable(known) {
 			sel.index, sel.remembered, sel.stage = int16(known), int16(known), chosen
