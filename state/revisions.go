@@ -150,11 +150,10 @@ type Files struct {
 	// program ignores them, and leaves Superseded nil.
 	Superseded map[string][]uint64 `json:"superseded,omitzero"` // digests of the versions that must not return
 	Edits      []Edit              `json:"edits,omitempty"`     // of texts, since the last apply
-	Repeats    int                 `json:"repeats,omitempty"`   // the revision from which this differs only in what was last applied
 
-	// KnowsCopies says that the first superseded version of each file is the one that was last applied. An
-	// older program records no apply without a difference, and leaves this false.
-	KnowsCopies bool `json:"knows_copies,omitempty"`
+	// Earlier has those superseded versions of an editable file that no revision has had since an apply
+	// was last recorded. An older program leaves it nil.
+	Earlier map[string][]uint64 `json:"earlier,omitempty"`
 
 	// CRLs pass from each revision to the next, whatever its files have. An older program ignores them,
 	// and leaves this nil.

@@ -87,10 +87,12 @@ func (d *daemon) reviseAt(ctx context.Context, now reload.State, by string, r re
 	}
 	files := draft.Changes()
 	if len(files) > 0 {
-		add, err := d.seal(now.View, draft.Files, by, draft.NewText)
+		add, err := d.revisions.Seal(now.View, draft.Files, d.Author(by))
 		if err != nil {
 			return nil, err
 		}
+		// With UsableLevel, a nightly job would end a standalone node's way back to the previous version.
+		add.Renewal = !draft.NewText && now.View.Level() >= state.RenewalLevel
 		ops = append(ops, add)
 	}
 	after := now.View
@@ -106,9 +108,6 @@ func (d *daemon) reviseAt(ctx context.Context, now reload.State, by string, r re
 		if len(changes) > 0 { // the edition depends on the node's own file
 			notice.Warn(ctx, "the text is the same, but its settings change: %s", strings.Join(commands.ChangeLines(changes, commands.MaxLoggedChanges), "; "))
 		}
-		if r.Applies() && !check {
-			number = d.recordAppliedCopies(ctx, after, by, draft)
-		}
 		return []string{fmt.Sprint("no difference: revision ", number)}, nil
 	case check:
 		commands.AddNote(ctx, "nothing was done")
@@ -117,33 +116,6 @@ func (d *daemon) reviseAt(ctx context.Context, now reload.State, by string, r re
 	d.log.Info("revision added", "revision", number, "by", by, "changes", len(changes), "files", len(files))
 	commands.AddNote(ctx, fmt.Sprint("revision ", number))
 	return append(commands.ChangeLines(changes, commands.MaxReportedChanges), files...), nil
-}
-
-// seal returns the operation that makes files the revision after that of v.
-func (d *daemon) seal(v *state.View, files *state.Files, by string, newText bool) (state.AddRevision, error) {
-	add, err := d.revisions.Seal(v, files, d.Author(by))
-	// With UsableLevel, a nightly job would end a standalone node's way back to the previous version.
-	add.Renewal = !newText && v.Level() >= state.RenewalLevel
-	return add, err
-}
-
-// recordAppliedCopies commits the draft's Repetition, if it has one, and returns the number of the current
-// revision. An apply that changes nothing succeeds even without a quorum, so a failure is only a warning.
-func (d *daemon) recordAppliedCopies(ctx context.Context, v *state.View, by string, draft *revision.Draft) int {
-	number := v.Revision().Number
-	files := draft.Repetition(number)
-	if files == nil {
-		return number
-	}
-	add, err := d.seal(v, files, by, false)
-	if err == nil {
-		err = d.changeState(ctx, by, []state.Op{add}, false)
-	}
-	if err != nil {
-		notice.Warn(ctx, "the cluster could not record that your files are up to date, so apply them again before the next replace: %v", err)
-		return number
-	}
-	return add.Number
 }
 
 // commitRevision checks the operations of a request and, without check, commits them. It returns the

@@ -56,6 +56,7 @@ func TestAnEditTakesEffectEvenIfItRestoresAnOlderVersion(t *testing.T) {
 			w.put(c.name, versions[2])
 			w.wantNotIn(w.onSocket("diff", noUpload), "warning")
 
+			w.revises("apply -", w.site(baseSite, c.lines, "tracking 5"), "revision 4\n")
 			w.put(c.name, versions[1])
 			reply := w.onSocket("apply -", w.site(baseSite, c.lines))
 			w.wantIn(c.lines, reply, "~ "+c.name+"\n", "warning: "+c.name+" goes back to an older version")
@@ -80,47 +81,37 @@ func TestTheFirstVersionIsAnEditOnceAnotherHasBeenApplied(t *testing.T) {
 	}
 }
 
-func TestAnApplyWithoutADifferenceRecordsItsCopy(t *testing.T) {
-	withThreeVersions(t, "f", "include f", oneOf("timeout 1\n", "timeout 2\n", "timeout 3\n"), func(w *world, versions []string) {
-		apply := func(command string, version int, want ...string) {
-			w.t.Helper()
-			w.put("f", versions[version])
-			w.revises(command, w.site(baseSite, "include f"), want...)
-		}
-		apply("apply -", 0, "no difference: revision 3\n")
-		apply("apply - check", 2, "no difference: revision 3\n")
-		apply("apply -", 2, "no difference: revision 4\n")
-		apply("apply -", 2, "no difference: revision 4\n")
+// An apply without a difference leaves no trace, so each of these may be the copy that was last applied.
+func TestAVersionThatWasCurrentSinceTheLastRecordedApplyIsNoEdit(t *testing.T) {
+	for name, sinceThen := range map[string]func(w *world, version string){
+		"replace":  func(w *world, version string) { w.revises("replace -", oneFile(0, "f", version), "~ f\n") },
+		"rollback": func(w *world, _ string) { w.revises("rollback 2", noUpload, "~ f\n") },
+		"an older program": func(w *world, _ string) {
+			n := w.nodes[0]
+			files := *n.revisions.WithFiles(n.state.View()).Files()
+			files.Earlier = nil
+			w.commit(n.revisions.Seal(n.state.View(), &files, "replace, control ann"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withThreeVersions(t, "f", "include f", oneOf("timeout 1\n", "timeout 2\n", "timeout 3\n"), func(w *world, versions []string) {
+				isNoEdit := func(when string) {
+					w.t.Helper()
+					w.put("f", versions[1])
+					reply := w.onSocket("apply - check", w.site(baseSite, "include f"))
+					w.wantIn(when, reply, "warning: f has been replaced")
+					w.wantNotIn(reply, "~ f\n")
+				}
+				isNoEdit("before any further apply")
 
-		w.revises("replace -", oneFile(0, "f", "timeout 4\n"), "revision 5\n")
-		apply("apply -", 2, "no difference: revision 5\n", "warning: f has been replaced")
-		apply("apply -", 0, "+ timeout 1\n", "warning: f goes back to an older version")
-	})
-}
-
-func TestAfterAnOlderProgramNoOlderVersionIsAnEditUntilOneIsRecorded(t *testing.T) {
-	withThreeVersions(t, "f", "include f", oneOf("timeout 1\n", "timeout 2\n", "timeout 3\n"), func(w *world, versions []string) {
-		n := w.nodes[0]
-		files := *n.revisions.WithFiles(n.state.View()).Files()
-		files.KnowsCopies = false
-		w.commit(n.revisions.Seal(n.state.View(), &files, "replace, control ann"))
-		w.revises("replace -", oneFile(0, "f", "timeout 4\n"), "revision 5\n")
-
-		w.put("f", versions[1]) // that program may have applied it without a difference
-		w.revises("apply -", w.site(baseSite, "include f"), "no difference: revision 6\n", "warning: f has been replaced")
-		w.revises("apply -", w.site(baseSite, "include f"), "no difference: revision 6\n", "warning: f has been replaced")
-		w.put("f", versions[2])
-		w.revises("apply -", w.site(baseSite, "include f"), "+ timeout 3\n", "warning: f goes back to an older version")
-	})
-}
-
-func TestRollbackSkipsARevisionThatOnlyRecordsACopy(t *testing.T) {
-	withThreeVersions(t, "f", "include f", oneOf("timeout 1\n", "timeout 2\n", "timeout 3\n"), func(w *world, versions []string) {
-		w.put("f", versions[2])
-		w.revises("apply -", w.site(baseSite, "include f"), "no difference: revision 4\n")
-		w.revises("rollback", noUpload, "+ timeout 2\n", "revision 5\n")
-		w.revises("rollback", noUpload, "+ timeout 3\n", "revision 6\n")
-	})
+				w.put("f", versions[2])
+				w.revises("apply -", w.site(baseSite, "include f / tracking 5"), "revision 4\n")
+				sinceThen(w, versions[1])
+				w.revises("replace -", oneFile(0, "f", "timeout 4\n"), "revision 6\n")
+				isNoEdit("after " + name)
+			})
+		})
+	}
 }
 
 func TestNoOlderVersionOfARenewedFileReturns(t *testing.T) {

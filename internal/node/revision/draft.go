@@ -32,12 +32,14 @@ func (r Request) Applies() bool { return r.Main != "" }
 // Replaces reports whether the request is a replace.
 func (r Request) Replaces() bool { return !r.Applies() && !r.Rollback && r.Base == 0 }
 
+// Target returns the revision to which a rollback goes from the current one.
+func (r Request) Target(current int) int { return cmp.Or(r.To, current-1) }
+
 // A Draft is a revision that has been parsed. If it has NewText, it needs SetUses.
 type Draft struct {
 	Files      *state.Files
 	Statements []config.Statement
 	NewText    bool // its settings may differ from the current revision's
-	Target     int  // the revision to which a rollback goes
 
 	Notices []notice.Notice // where its files are not those of the request
 	Undone  []state.Edit    // what it takes back, perhaps without the requester's knowledge
@@ -47,6 +49,7 @@ type Draft struct {
 	current *state.Files // empty if there is none, or it cannot be read
 
 	ownCRLFiles [][]byte // in force before the first revision
+	editable    editableFiles
 }
 
 // Draft returns the revision that a request of that author asks for, given the revisions of v.
@@ -68,7 +71,6 @@ func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
 	if d.NewText = !sameText(d.Files, d.current); !d.NewText {
 		d.Files.Pages, d.Files.Passwords = d.current.Pages, d.current.Passwords
 	}
-	d.Files.KnowsCopies = d.current.KnowsCopies || r.Applies()
 	switch {
 	case r.Rollback:
 		d.coverReturningLists()
@@ -85,6 +87,7 @@ func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
 			return nil, err
 		}
 	}
+	d.Files.Earlier = d.earlierVersions(r)
 	d.tellOfUsers(r.Rollback)
 	if r.Applies() || r.Replaces() && d.NewText {
 		d.Undone = undoneEdits(d.current, d.Files)
@@ -96,7 +99,7 @@ func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
 // revocation list they have the newer one.
 func Restored(current, backup *state.Files) (*state.Files, []notice.Notice, error) {
 	d := &Draft{Files: new(*backup), current: cmp.Or(current, &state.Files{})}
-	d.Files.Data, d.Files.Repeats = maps.Clone(backup.Data), 0
+	d.Files.Data, d.Files.Earlier = maps.Clone(backup.Data), nil // any version may have been applied since
 	err := d.keepRevocations(nil)
 	d.coverReturningLists()
 	if current != nil {
@@ -109,15 +112,14 @@ func Restored(current, backup *state.Files) (*state.Files, []notice.Notice, erro
 func (k *Keeper) chooseFiles(v *state.View, r Request) (*Draft, error) {
 	now := v.Revision().Number
 	current, unreadable := k.Numbered(v, now)
-	d := &Draft{source: overlay{maps.Clone(r.Files), &state.Files{}}, current: cmp.Or(current, &state.Files{})}
-	d.Target = cmp.Or(r.To, cmp.Or(d.current.Repeats, now)-1)
+	d := &Draft{source: overlay{maps.Clone(r.Files), &state.Files{}}, current: cmp.Or(current, &state.Files{}), editable: editableFiles{}}
 	pairs, err := pairsOf(v, d.current)
 	switch {
 	case err != nil:
-	case r.Rollback && d.Target == 0:
+	case r.Rollback && r.To == 0 && now == 1:
 		err = errors.New("revision 1 is the first: there is nothing to go back to")
 	case r.Rollback:
-		if d.source.base, err = k.Numbered(v, d.Target); err == nil && r.Keep {
+		if d.source.base, err = k.Numbered(v, r.Target(now)); err == nil && r.Keep {
 			d.source.base = withTLSFiles(d.source.base, d.current)
 		}
 	case r.Base != 0 && r.Base != now:

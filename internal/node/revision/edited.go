@@ -2,7 +2,6 @@ package revision
 
 import (
 	"bytes"
-	"cmp"
 	"maps"
 	"path"
 	"slices"
@@ -13,8 +12,9 @@ import (
 	"pen/state"
 )
 
-// Operators edit texts, pages and CA files, and an edit may restore an older version. So only the copy
-// that was last applied counts as unchanged. Other files are renewed, and no older version returns.
+// Operators edit texts, pages and CA files, and an edit may restore an older version. So a version
+// takes effect if it is surely not the copy that was last applied. Other files are renewed, and no older
+// version returns.
 
 // editableFiles parses each revision at most once, since a site may have hundreds of renewed certificates.
 type editableFiles map[*state.Files][]config.Statement
@@ -30,7 +30,9 @@ func (parsed editableFiles) has(f *state.Files, name string) bool {
 	statements, known := parsed[f]
 	if !known {
 		statements, _ = Statements(f) // it was valid when it was made
-		statements = slices.DeleteFunc(statements, func(s config.Statement) bool { return s.Keyword.Name == "acl" }) // they are most of a long text
+
+		// Access lists are most of a long text.
+		statements = slices.DeleteFunc(statements, func(s config.Statement) bool { return s.Keyword.Name == "acl" })
 		parsed[f] = statements
 	}
 	isReadBy := func(keywords ...string) bool {
@@ -45,31 +47,34 @@ func (parsed editableFiles) has(f *state.Files, name string) bool {
 
 // chooseEditable decides about a superseded copy of an editable file, whose latest version from has.
 func (d *Draft) chooseEditable(from *state.Files, name string) {
-	if d.current.KnowsCopies && digest(d.source.supplied[name]) != from.Superseded[name][0] {
+	if slices.Contains(d.current.Earlier[name], digest(d.source.supplied[name])) {
 		d.tell(notice.KindWarning, "%s goes back to an older version: it differs from the copy that was last applied, so it counts as an edit", name)
 		return
 	}
 	d.keep(from, name)
-	d.Notices = append(d.Notices, unusedCopy(name))
+	d.Notices = append(d.Notices, unusedCopy(name, "your copy"))
 }
 
-// Repetition is for an apply without Changes to the revision of that number. If it brings another copy of
-// an editable file than the last one did, it returns a revision that records this; otherwise nil. After
-// the next replace, that copy would else pass for an edit.
-func (d *Draft) Repetition(number int) *state.Files {
-	editable := editableFiles{}
-	for name, versions := range d.current.Superseded {
-		if now := d.Files.Superseded[name]; len(now) > 0 && len(versions) > 0 && now[0] != versions[0] && editable.has(d.current, name) {
-			files := *d.Files
-			files.Repeats = cmp.Or(d.current.Repeats, number)
-			return &files
+// earlierVersions returns Files.Earlier for the draft. An apply without a difference adds no revision, so
+// any version that has been current since the last one may be the copy that was last applied.
+func (d *Draft) earlierVersions(r Request) map[string][]uint64 {
+	all := map[string][]uint64{}
+	for name, superseded := range d.Files.Superseded {
+		versions := d.current.Earlier[name]
+		if _, sent := r.Files[name]; sent && r.Applies() && d.editable.has(d.current, name) {
+			versions = superseded[1:] // see pinLocalVersions
+		}
+		now, _ := contents(d.Files, name)
+		sum := digest(now)
+		if versions = slices.DeleteFunc(slices.Clone(versions), func(v uint64) bool { return v == sum }); len(versions) > 0 {
+			all[name] = versions
 		}
 	}
-	return nil
+	return all
 }
 
-func unusedCopy(name string) notice.Notice {
-	return notice.Notice{Kind: notice.KindWarning, Text: name + " has been replaced in the cluster, so your copy is not used: " +
+func unusedCopy(name, which string) notice.Notice {
+	return notice.Notice{Kind: notice.KindWarning, Text: name + " has been replaced in the cluster, so " + which + " is not used: " +
 		"to install it, run penctl replace " + name + "=FILE"}
 }
 
@@ -90,7 +95,7 @@ func (k *Keeper) UnusedCopies(v *state.View, dir string) (warnings []notice.Noti
 			continue
 		}
 		if local, ok := readLocal(localPath(dir, name), 0); !ok || !bytes.Equal(local, stored) {
-			warnings = append(warnings, unusedCopy(name))
+			warnings = append(warnings, unusedCopy(name, "the copy that was last applied"))
 		}
 	}
 	return warnings

@@ -93,7 +93,6 @@ func pinLocalVersions(next *state.Files, sent map[string][]byte) {
 
 // keepReplaced lets an apply use the cluster's files where the local ones are superseded.
 func (k *Keeper) keepReplaced(v *state.View, d *Draft) error {
-	editable := editableFiles{}
 	for _, name := range slices.Sorted(maps.Keys(d.current.Superseded)) {
 		local := d.source.supplied[name]
 		if !d.isOutdated(name) || d.isKeyOfNewCertificate(local) {
@@ -106,7 +105,7 @@ func (k *Keeper) keepReplaced(v *state.View, d *Draft) error {
 		case from == nil:
 			return fmt.Errorf("%s is older than what penctl replace had installed, and no revision has that any more: nothing was changed; "+
 				"update your copy, or add an empty line to use it anyway", name)
-		case editable.has(from, name):
+		case d.editable.has(from, name):
 			d.chooseEditable(from, name)
 		default:
 			if err := checkKeptUsers(name, local, from); err != nil {
