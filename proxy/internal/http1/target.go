@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"iter"
 	"net/netip"
-	"slices"
 )
 
 // Target is what a request asks for. Its bytes are those of the head.
@@ -14,8 +13,8 @@ type Target struct {
 	Path   []byte // begins with a slash; empty: there is none, as with CONNECT and OPTIONS *
 	Query  []byte // with its question mark
 
-	// Malformed says that the target has none of HTTP's four forms. Servers then disagree on its path:
-	// many read /a in http:/a?://b/c.
+	// Malformed says that the target has none of HTTP's four forms, or an unknown scheme. Servers then
+	// disagree on its path: many read /a in http:/a?://b/c.
 	Malformed bool
 }
 
@@ -31,9 +30,9 @@ func TargetOf(head []byte) (t Target) {
 			break
 		}
 	}
+	t.Malformed = !isWellFormed(method, uri)
 	absolute := false
 	if uri[0] != '/' {
-		t.Malformed = !isWellFormed(method, uri)
 		if _, uri, absolute = bytes.Cut(uri, []byte("://")); absolute {
 			t.Host, uri = cutBefore(uri, "/?#")
 		}
@@ -50,17 +49,18 @@ func TargetOf(head []byte) (t Target) {
 	return t
 }
 
-// isWellFormed judges a target that does not begin with a slash.
 func isWellFormed(method, target []byte) bool {
 	switch {
 	case string(method) == "CONNECT":
 		return IsAuthority(target)
+	case target[0] == '/':
+		return true
 	case string(target) == "*":
 		return string(method) == "OPTIONS"
 	}
 	scheme, rest, _ := bytes.Cut(target, []byte("://"))
 	host, _ := cutBefore(rest, "/?#")
-	return len(scheme) > 0 && !slices.ContainsFunc(scheme, func(c byte) bool { return !isAlphanumeric(c) }) && IsAuthority(host)
+	return (equalFold(scheme, "http") || equalFold(scheme, "https") || equalFold(scheme, "ftp")) && IsAuthority(host)
 }
 
 // cutBefore cuts b before the first of some characters.
