@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"regexp"
 	"strings"
 	"testing"
 )
@@ -26,27 +25,25 @@ func TestServicesOfOneStickTableAgree(t *testing.T) {
 	}
 }
 
-func TestDataPortsFollowTheLoginAndGetNoBlacklist(t *testing.T) {
+func TestDataPortsGetNoBlacklist(t *testing.T) {
 	const (
 		checked = "server a 10.0.0.1 check port 21; server b 10.0.0.2 check port 21; "
 		sticky  = "stick-table type ip size 1k expire 1h; stick on src; "
 		data    = "listen data; bind :50000; "
 	)
-	followsLogin := regexp.MustCompile(`\nfollow ftp(-21)?\n`)
 	for _, c := range []struct {
 		name, text string
 		spared     int
 	}{
 		{"one section", "bind :50000-50002; balance source; " + checked, 3},
 		{"one section with a table", "bind :50000; " + sticky + checked, 1},
-		{"three data ports with a table", "bind :50000-50002; " + sticky + checked, 3},
 		{"two sections with one table", sticky + checked + data + "stick on src table ftp; " + checked, 1},
 		{"two sections with a hash", "balance source; " + checked + data + "balance source; " + checked, 1},
 		{"a check port for each server", "balance source; " + checked + data + "balance source; server a 10.0.0.1 check port 21; server b 10.0.0.2 check port 22", 1},
 		{"data ports without a check", "balance source; " + checked + data + "balance source; server a 10.0.0.1; server b 10.0.0.2", 1},
-		{"a wide range without a check", "balance source; " + checked + "listen data; bind :50000-50500; balance source; server a 10.0.0.1", 1},
 		{"no check, and no FTP", "balance source; server a 10.0.0.1:8080 check; " + data + "balance source; server a 10.0.0.1", 0},
 		{"HTTPS that is checked at port 80", "bind :80; bind :443; balance source; server a 10.0.0.1 check port 80", 0},
+		{"a wide range without a check", "balance source; " + checked + "listen data; bind :50000-50500; balance source; server a 10.0.0.1", 1},
 		{"HTTP", "mode http; bind :8081; balance source; server a 10.0.0.1 check port 21", 0},
 		{"no common choice", "bind :50000; " + checked, 0},
 		{"two tables", sticky + checked + data + sticky + checked, 0},
@@ -60,10 +57,25 @@ func TestDataPortsFollowTheLoginAndGetNoBlacklist(t *testing.T) {
 		if got := strings.Count(out, "\nblacklist 0\n"); got != c.spared {
 			t.Errorf("%s: got %d services without a blacklist, want %d:\n%s", c.name, got, c.spared, out)
 		}
-		for service := range strings.SplitSeq(out, "\nservice ") {
-			if spared := strings.Contains(service, "\nblacklist 0\n"); spared != followsLogin.MatchString(service) || !spared && strings.Contains(service, "\nfollow ") {
-				t.Errorf("%s: a data port, and only that, must follow the service of port 21:\n%s", c.name, service)
-			}
-		}
+	}
+}
+
+func TestFTPInSeveralServicesIsADanger(t *testing.T) {
+	const (
+		servers = "server a 10.0.0.1; server b 10.0.0.2"
+		hashed  = "balance source; " + servers
+	)
+	reported, silent := []string{"danger: FTP", "one service"}, []string{"!danger: FTP"}
+	for _, c := range []translation{
+		{"a hash", "bind :21; bind :50000-50002; " + hashed, reported},
+		{"a table", "bind :21; bind :50000; stick-table type ip size 1k; stick on src; " + servers, reported},
+		{"FTPS", "bind :990; bind :50000; " + hashed, reported},
+		{"two sections", "bind :21; " + hashed + "; listen data; bind :50000-50500; " + hashed, reported},
+		{"one service", "bind :21; bind :50000-50500; " + hashed, silent},
+		{"one server", "bind :21; bind :50000; balance source; server a 10.0.0.1", silent},
+		{"no FTP", "bind :8080; bind :8443; " + hashed, silent},
+		{"no common choice", "bind :21; bind :50000; " + servers, silent},
+	} {
+		c.run(t, "haproxy.cfg", "defaults; mode tcp; listen ftp; ", "")
 	}
 }

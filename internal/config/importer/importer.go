@@ -140,7 +140,7 @@ func (j *importJob) files(index int) []File {
 		to.keepOwnServices(index == 0, j.notes)
 	}
 	to.shareTables(j.notes)
-	to.tieDataPorts(j.notes)
+	to.spareDataPorts(j.notes)
 	to.reportDirectToNodes(j.notes)
 	to.serveOnStandbys()
 
