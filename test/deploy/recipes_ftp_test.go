@@ -91,8 +91,8 @@ func fetchTogether(t *testing.T, users []*ftpUser) {
 
 func TestRecipeForPassiveFTP(t *testing.T) {
 	s := newRecipeSite(t, "Passive FTP", "vsftpd")
-	// With so few data ports, both servers use the same ones at once.
-	settings := strings.Replace(first(t, "(?ms)^## Passive FTP$.*?^```ini\n(.*?)^```$", docsPage(t, "recipes.md")), "21100", "21009", 1)
+	// Against the recipe, both servers use the same few data ports at once, so that any move shows.
+	settings := strings.Replace(first(t, "(?ms)^## Passive FTP$.*?^```ini\n(.*?)^```$", docsPage(t, "recipes.md")), "21049", "21009", 1)
 	var users []*ftpUser
 	for n := range 10 {
 		users = append(users, &ftpUser{s: s, number: n + 1})
