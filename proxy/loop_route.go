@@ -1,6 +1,12 @@
 package proxy
 
-import "cmp"
+import (
+	"cmp"
+	"strings"
+
+	"pen/proxy/internal/acme"
+	"pen/proxy/internal/http1"
+)
 
 // moveTo moves c, which has no server, to another service. If it returns a cause, c was refused and
 // has not moved. With asNew, c counts towards client_rate there.
@@ -46,7 +52,7 @@ func (l *loop) routeRequest(c *conn, h *httpState, out []byte) bool {
 		h.keptAfterAnswer = l.keepsAfterAnswer(c, h)
 		l.sendLastAnswer(c, ownResponse{Response: d.response, service: answerer, cause: d.cause, err: d.err}, h.Request())
 	} else {
-		l.awaitChallenge(c, h, d.challenge)
+		l.awaitChallenge(c, h, strings.TrimPrefix(string(http1.TargetOf(out).Path), acme.Path))
 	}
 	return false
 }

@@ -43,7 +43,7 @@ func TestAnApplyNeverIgnoresTheRemovalOfAUser(t *testing.T) {
 		{ann + eve, ann + bob, false},
 		{"a page", "another page", false},
 	} {
-		d := &Draft{current: &state.Files{
+		d := &Draft{editable: editableFiles{}, current: &state.Files{
 			Data: map[string][]byte{"users": []byte(c.replaced)}, Superseded: map[string][]uint64{"users": {digest([]byte(c.local))}},
 		}}
 		d.source = overlay{
