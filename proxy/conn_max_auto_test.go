@@ -53,6 +53,14 @@ func TestAutomaticConnMaxAllowsForTLSToServers(t *testing.T) {
 	}
 }
 
+func TestAutomaticConnMaxLeavesDescriptorsForFurtherPorts(t *testing.T) {
+	further, _ := state.ParsePorts("1001-3000")
+	view := &state.View{Services: []*state.Service{{Settings: state.Settings{FurtherPorts: further}}}}
+	if got := (&Options{Files: 12_000}).withConnLimits(view).Services[0].ConnMax; got != 5000 {
+		t.Errorf("got %d connections, want 5000 beside 2000 listeners", got)
+	}
+}
+
 func TestUnusedDefaultTakesNoShareOfConnections(t *testing.T) {
 	view := &state.View{Services: []*state.Service{{Name: state.DefaultService}, {Name: "plain"}, {Name: "site"}}}
 	if got := (&Options{Files: 12_000}).withConnLimits(view).Services[2].ConnMax; got != 3000 {

@@ -208,6 +208,15 @@ func TestMethods(t *testing.T) {
 	}
 }
 
+func TestPort80MayBeAFurtherPort(t *testing.T) {
+	site := newSite(t)
+	apply(t, site, state.AddService{Service: "plain"}, listen("plain", 8080), state.Set{Service: "plain", Option: state.OptHTTP, Value: state.Bool(true)},
+		state.Set{Service: "plain", Option: state.OptFurtherPorts, Value: state.Text("80")})
+	if got := methods(site.View(), state.Certificate{Name: "a.test"}); got[0] != http01 {
+		t.Errorf("got %v, want %s first", got, http01)
+	}
+}
+
 // FuzzStoredAndDownloaded feeds the same bytes to all that reads a backup's or a CA's.
 func FuzzStoredAndDownloaded(f *testing.F) {
 	k := newKeyring([][]byte{newSecret})

@@ -29,6 +29,15 @@ import (
 )
 
 // Packet sockets are opened anew when an interface is another one.
+func TestALowFurtherPortNeedsItsCapability(t *testing.T) {
+	s := &state.Service{Settings: state.Settings{Listen: state.Listen{Addr: netip.MustParseAddrPort("192.0.2.10:21000")}}}
+	for further, want := range map[uint16]bool{21: true, 21001: false} {
+		if s.FurtherPorts = state.PortsOf([]uint16{further}); needsRoot(s, 1024) != want {
+			t.Errorf("port %d: got %t, want %t", further, !want, want)
+		}
+	}
+}
+
 func TestNeededCapabilitiesOfDirectServerReturn(t *testing.T) {
 	v := &state.View{Services: []*state.Service{{Settings: state.Settings{DirectLink: "eth0"}}}}
 	if got, want := Needed(&config.Local{}, v).String(), "CAP_NET_RAW (dsr_if)"; got != want {
