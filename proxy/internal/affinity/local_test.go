@@ -163,12 +163,16 @@ func TestAReaderOfALocalTableWaitsForNoProposal(t *testing.T) {
 func TestAClientThatExpiresOnlyInTheDelayedTableKeepsItsCounts(t *testing.T) {
 	inSite(t, 6, func(s *site) {
 		const visits = 8
-		for range visits {
-			s.burst(0, localBusy)
+		for round := range visits {
+			for i := range localBusy { // in changing order, so that a removed client would get another slot
+				s.holder.Record(clientN((round+i)%localBusy), present())
+			}
 			s.sleep(2 * time.Second)
 		}
-		if c, _ := s.holder.Find(clientN(0), present()); c.Connects != visits {
-			s.t.Errorf("got %+v, want %d connects", c, visits)
+		for i := range localBusy {
+			if c, _ := s.holder.Find(clientN(i), present()); c.Connects != visits {
+				s.t.Errorf("got %+v, want %d connects", c, visits)
+			}
 		}
 	}, roundRobin(true), set(state.OptTracking, 4))
 }
