@@ -122,7 +122,7 @@ const (
 	// a quiet machine. All of them add at most maxFlowsTime.
 	flowTime     = 150 * time.Microsecond
 	maxFlowsTime = 3 * time.Second
-	// listenerTime is what each listening socket adds to the start of a drain, by the same rule.
+	// listenerTime is what each TCP listener adds to the start of a drain, by the same rule.
 	listenerTime = time.Millisecond
 )
 
@@ -151,7 +151,7 @@ func (c *Config) silenceLimit() time.Duration { return max(5*time.Second, c.pati
 func (c *Config) patience() time.Duration { return max(time.Second, 4*c.HeartbeatTimeout()) }
 
 // finalListTime is patience for the first grant, before which so many flows are listed again, and each
-// listener gets another filter. Both nodes have the same listeners.
+// TCP listener gets another filter. Both nodes have the same listeners.
 func (c *Config) finalListTime(flows int) time.Duration {
 	work := time.Duration(flows)*flowTime + time.Duration(len(c.Traffic.ListeningPorts()))*listenerTime
 	return c.patience() + min(work, c.moveTimeout())

@@ -12,8 +12,8 @@ import (
 	"pen/state"
 )
 
-// An unchanged local file never undoes a replace, whatever kind of file it is. Files.Superseded has the
-// versions that an apply recognizes, beginning with the one that was last applied.
+// The copy that was last applied never undoes a replace, whatever kind of file it is. Files.Superseded has
+// the versions that an apply recognizes, beginning with that of the last apply that added a revision.
 
 // noFile is the superseded version of a file that an amendment has added.
 const noFile = 0
