@@ -329,7 +329,7 @@ func TestAChangeThatCannotOpenOnePortChangesNothing(t *testing.T) {
 				t.Errorf("got %v, want EADDRINUSE", err)
 			}
 		}
-		if want := FurtherSockets(s.view(), nil, 2) + len(s.frontend("").listeners[0].sockets()) - 1; files != want || s.engine.filesInUse() != want {
+		if want := FurtherSockets(s.view(), nil, 2) + len(s.frontend("").listenersInUse()[0].sockets()) - 1; files != want || s.engine.filesInUse() != want {
 			t.Errorf("%d descriptors are counted, and %d were before; want %d", s.engine.filesInUse(), files, want)
 		}
 		s.open(proxyHost, closedPort+1) // it was closed again
