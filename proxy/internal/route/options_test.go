@@ -13,6 +13,7 @@ var withOptions = New(state.Routes{
 	"*/*.php": {To: "closed", NoCase: true}, "*=/Key": {To: "key", NoCase: true},
 	"*/doc": {To: "doc", NoCase: true, Strip: true}, "*/Doc": {To: "Doc"}, "*/DOC": {To: "DOC", NoCase: true, Strip: true},
 	"*/v2": {To: "registry", Strip: true, Prefix: "/api/v2"}, "*": {To: "web"}, state.NonTLS: {To: "ssh"},
+	"*/doc/own": {To: "closed"},
 })
 
 func TestNoCase(t *testing.T) {
@@ -27,6 +28,42 @@ func TestNoCase(t *testing.T) {
 		}
 		if got.Service != want {
 			t.Errorf("%s takes %v, ambiguous %v; want %q", path, got, ambiguous, want)
+		}
+	}
+}
+
+func TestNoSpellingOfAStrippedPrefixAvoidsAMoreSpecificRoute(t *testing.T) {
+	for _, c := range []struct{ pattern, path, want string }{
+		{"*/a/b/admin", "/A/b/admin/x", "specific"},
+		{"*/A/B/admin", "/a/b/admin", "specific"},
+		{"w.test/a/b/admin", "/A/B/admin", "specific"},
+		{"*.test/a/b/admin", "/A/B/admin", "specific"},
+		{"w*/a/b/admin", "/A/B/admin", "specific"},
+		{"w.test/a/b", "/A/B/x", "specific"},
+		{"w.test/a", "/A/B/x", "specific"},
+		{"w.test/*b/x", "/A/B/x", "specific"},
+		{"*=/a/b", "/A/B", "specific"},
+		{"*/a/b/*.env", "/A/B/x.env", "specific"},
+		{"*/a/b/admin", "/A/B/%61dmin", "ambiguous"},
+		{"*/a/b/admin", "/A/B/x/../admin", "ambiguous"},
+		{"*/a/b/*.env", "/A/B/x.ENV", "wide"},
+		{"*/a/b/admin", "/a/b/ADMIN", "wide"},
+		{"*/a/b/admin", "/A/B/admins", "wide"},
+		{"*/a/c/admin", "/A/B/admin", "wide"},
+		{"other.test/a/b/admin", "/A/B/admin", "wide"},
+		{"*/a", "/A/B", "wide"},
+		{"*/A/b", "/A/B", "wide"},
+		{"*/EXACT/admin", "/exact/admin", "wide"},
+	} {
+		table := New(state.Routes{
+			"*/a/b": {To: "wide", NoCase: true, Strip: true}, "*/exact": {To: "wide", Strip: true}, c.pattern: {To: "specific"},
+		})
+		got, err := table.Find([]byte("w.test"), []byte(c.path))
+		if err != nil {
+			got.Service = "ambiguous"
+		}
+		if got.Service != c.want {
+			t.Errorf("%s with route %s: got %s, want %s", c.path, c.pattern, got.Service, c.want)
 		}
 	}
 }
@@ -59,10 +96,11 @@ func TestNoNameTakesTheRouteWithoutTLS(t *testing.T) {
 	}
 }
 
-// No path that is let through is a script for the standard library, or lies outside the new prefix.
+// No path that is let through is closed as the standard library reads it, or lies outside the new prefix.
 func FuzzRouteOptions(f *testing.F) {
 	f.Add("x/../a.PH%70")
 	f.Add("v2/a/%2e%2e/../x")
+	f.Add("dOC/own") // another spelling of a stripped prefix
 	f.Fuzz(func(t *testing.T, text string) {
 		sent := "/" + text
 		m, ambiguous := withOptions.Find(nil, []byte(sent))
@@ -70,7 +108,8 @@ func FuzzRouteOptions(f *testing.F) {
 		if ambiguous != nil || err != nil || strings.Contains(text, "?") {
 			return
 		}
-		if m.Service == "web" && strings.HasSuffix(strings.ToLower(u.Path), ".php") || !strings.HasPrefix(path.Clean(u.Path)+"/", m.Prefix+"/") {
+		closed := m.Service == "web" && strings.HasSuffix(strings.ToLower(u.Path), ".php") || m.Service == "DOC" && path.Clean(u.Path) == "/own"
+		if closed || !strings.HasPrefix(path.Clean(u.Path)+"/", m.Prefix+"/") {
 			t.Errorf("%q reaches %v as %q", sent, m, u.Path)
 		}
 	})

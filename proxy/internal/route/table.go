@@ -151,45 +151,70 @@ var (
 )
 
 func (t *Table) find(host, urlPath []byte) Match {
-	if m := t.exact[string(host)].find(urlPath); m.Service != "" {
-		return m
+	r := t.best(host, urlPath, nil)
+	if r == nil {
+		return Match{}
 	}
-	m, domain := t.findDomain(host, urlPath)
+	if r.NoCase && r.Strip > 0 { // its servers get the same path for each spelling of the prefix
+		r = t.best(host, urlPath, r)
+	}
+	return r.Match
+}
+
+// best returns the route that takes a request, or nil. Unless wider is nil, the letter case of the prefix
+// that it strips is ignored.
+func (t *Table) best(host, urlPath []byte, wider *pathRoute) *pathRoute {
+	if r := t.exact[string(host)].best(urlPath, wider); r != nil {
+		return r
+	}
+	r, domain := t.bestOfDomains(host, urlPath, wider)
 	if len(t.partial) == 0 {
-		return m
+		return r
 	}
 	text := string(host)
 	for _, all := range t.partial {
 		if name := all[0].name; state.NameMatches(name, text) && state.CompareNames(name, domain) < 0 {
-			if better := all.find(urlPath); better.Service != "" {
+			if better := all.best(urlPath, wider); better != nil {
 				return better
 			}
 		}
 	}
-	return m
+	return r
 }
 
-// findDomain returns the best match among "*" and names like "*.example.com", and its name.
-func (t *Table) findDomain(host, urlPath []byte) (_ Match, name string) {
+// bestOfDomains returns the best route among "*" and names like "*.example.com", and its name.
+func (t *Table) bestOfDomains(host, urlPath []byte, wider *pathRoute) (_ *pathRoute, name string) {
 	for i := range host {
 		if host[i] != '.' {
 			continue
 		}
-		all := t.wildcard[string(host[i:])]
-		if m := all.find(urlPath); m.Service != "" {
-			return m, all[0].name
+		if r := t.wildcard[string(host[i:])].best(urlPath, wider); r != nil {
+			return r, r.name
 		}
 	}
-	return t.wildcard[""].find(urlPath), "*"
+	return t.wildcard[""].best(urlPath, wider), "*"
 }
 
-func (all paths) find(urlPath []byte) Match {
+func (all paths) best(urlPath []byte, wider *pathRoute) *pathRoute {
 	for i := range all {
-		if all[i].Matches(urlPath) {
-			return all[i].Match
+		if r := &all[i]; r.Matches(urlPath) || wider != nil && r.takesFrom(wider, urlPath) {
+			return r
 		}
 	}
-	return Match{}
+	return nil
+}
+
+// takesFrom reports whether r matches a path in some spelling of the prefix that wider strips. If the two
+// differ only in letter case, r is meant for its own spelling alone.
+func (r *pathRoute) takesFrom(wider *pathRoute, urlPath []byte) bool {
+	anyCase := r.Path
+	anyCase.NoCase = true
+	if !anyCase.Matches(urlPath) || r.name == wider.name && anyCase.Compare(wider.Path) == 0 {
+		return false
+	}
+	rest := urlPath[wider.Strip:]
+	prefix, suffix := r.Path.Prefix[min(wider.Strip, len(r.Path.Prefix)):], r.Suffix[max(0, len(r.Suffix)-len(rest)):]
+	return state.Path{Kind: state.PathWildcard, Prefix: prefix, Suffix: suffix}.Matches(rest)
 }
 
 // canonicalHost appends host in lower case without a final dot, or nothing if it is too long.
