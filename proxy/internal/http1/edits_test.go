@@ -31,6 +31,8 @@ func (sameEdits) Identify(netip.Addr, []byte) (netip.Addr, bool) { return netip.
 
 func (r sameEdits) Route([]byte) (Edits, bool) { return Edits(r), true }
 
+func (sameEdits) Restricted() bool { return false }
+
 func editing(e Edits, size int) *driver {
 	d := &driver{size: size}
 	d.Init(Rewriter{Mode: state.ForwardedRemove, Client: netip.MustParseAddr("192.0.2.7"), Router: sameEdits(e)})

@@ -99,6 +99,9 @@ func (x *Exchange) FromClient(out, in []byte, stays func(head []byte) bool) (_ [
 			edits, edited := Edits{}, false
 			if x.requests.Router != nil {
 				edits, edited = x.requests.Router.Route(out[begin:])
+				if x.requests.Request.method == connectMethod {
+					x.responses.restricted = x.requests.Router.Restricted()
+				}
 			}
 			if edited {
 				if out, x.fault = x.requests.editRequest(out, begin, &edits); x.fault != FaultNone {

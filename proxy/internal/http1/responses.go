@@ -30,6 +30,7 @@ type ResponseParser struct {
 	final   bool // the head of a final response has been read
 	refused bool // a request with a body got a redirect or an error
 
+	restricted   bool // at the latest CONNECT, see Router.Restricted
 	dropsSurplus bool // bytes that answer no request are not consumed
 	surplus      int  // their number in the latest call of Parse
 
@@ -242,6 +243,10 @@ func (r *responseHead) field(line []byte) {
 	}
 }
 
+// isFramed reports whether a successful response says where it ends. One that opens a tunnel must have
+// no length or transfer coding (RFC 9110, 9.3.6).
+func (r *responseHead) isFramed() bool { return r.length != noLength || r.encoded || r.status == 204 }
+
 // endOfHead is called at the end of a head. It finds out what follows.
 func (p *ResponseParser) endOfHead() (switched bool) {
 	h := &p.head
@@ -253,11 +258,15 @@ func (p *ResponseParser) endOfHead() (switched bool) {
 		p.refused = p.refused || h.status >= 300 && (r.length > 0 || r.chunked)
 		p.observed().ResponseBegun(h.status)
 	}
-	switch {
+	switch connected := h.status/100 == 2 && r.method == connectMethod; {
 	case !asked:
 		p.stopParsing()
 		return false
-	case h.status == 101 && r.Upgrade, h.status/100 == 2 && r.method == connectMethod:
+	case connected && p.restricted && h.isFramed():
+		// The server has probably ignored the method, and would serve whatever requests a tunnel carried.
+		// It may also be a faulty proxy, so no other client may get this connection.
+		p.stopParsing()
+	case h.status == 101 && r.Upgrade, connected:
 		p.stage = untilClose
 		p.Pending.Pop(true)
 		p.observed().ResponseEnded()

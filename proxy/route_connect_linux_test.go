@@ -1,0 +1,91 @@
+package proxy
+
+import (
+	"bufio"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"pen/state"
+)
+
+func TestConnectLeadsPastNoRouteThatRefuses(t *testing.T) {
+	const (
+		ofProxy = "HTTP/1.1 200 OK\r\n\r\n"
+		sized   = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
+		chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"
+		empty   = "HTTP/1.1 204 No Content\r\n\r\n"
+	)
+	byPath := []state.Op{state.SetRestriction{Service: "staff", Rule: state.Restriction{Path: "/secret"}}}
+	byList := []state.Op{denyLoopback, setIn("staff", state.OptClientACL, state.Int(1))}
+	byStatus := []state.Op{setIn("staff", state.OptRespond, state.Text("403"))}
+	for name, c := range map[string]struct {
+		refusal  []state.Op
+		response string
+		tunnel   bool
+	}{
+		"path":                           {byPath, sized, false},
+		"client_acl":                     {byList, sized, false},
+		"respond":                        {byStatus, sized, false},
+		"chunked":                        {byPath, chunked, false},
+		"no content":                     {byPath, empty, false},
+		"a forward proxy":                {byPath, ofProxy, true},
+		"a faulty proxy, and no refusal": {[]state.Op{setIn("staff", state.OptRespond, state.Text("200"))}, sized, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server := answersConnect(t, c.response)
+			s := newWeb(t, Options{}, server)
+			s.route("*/secret", "staff", server)
+			s.apply(c.refusal...)
+			got := sendAndReadAll(t, s, connectRequest+"GET /secret HTTP/1.1\r\nHost: a\r\n\r\n")
+			if !strings.HasPrefix(got, c.response) || strings.Contains(got, "served /secret") != c.tunnel {
+				t.Errorf("got %q, want a tunnel: %v", got, c.tunnel)
+			}
+		})
+	}
+}
+
+// The server may be a faulty proxy, whose connection now leads wherever the client has asked.
+func TestAConnectionIsNotSharedAfterAnAcceptedConnect(t *testing.T) {
+	s := newWeb(t, Options{Loops: 1}, answersConnect(t, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
+	s.route("*/secret", "closed")
+	s.apply(setIn("closed", state.OptRespond, state.Text("403")), setIn("", state.OptHTTPReuse, state.Bool(true)))
+	first := s.dial()
+	io.WriteString(first, connectRequest)
+	headStatus(t, bufio.NewReader(first), http.MethodConnect)
+	if got := sendAndReadAll(t, s, "GET / HTTP/1.1\r\nHost: a\r\n\r\n"); !strings.HasSuffix(got, "served /") {
+		t.Errorf("got %q, want a response from a new connection", got)
+	}
+}
+
+const connectRequest = "CONNECT a:1 HTTP/1.1\r\nHost: a\r\n\r\n"
+
+// answersConnect starts a server that gives a response to CONNECT, and then serves one more request.
+func answersConnect(t *testing.T, response string) string {
+	return startServer(t, loopback, func(c duplex) {
+		in, history := bufio.NewReader(c), ""
+		r, err := http.ReadRequest(in)
+		if err == nil && r.Method == http.MethodConnect {
+			io.WriteString(c, response)
+			history = " after CONNECT"
+			r, err = http.ReadRequest(in)
+		}
+		if err == nil {
+			io.WriteString(c, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nserved "+r.URL.Path+history)
+		}
+	})
+}
+
+// sendAndReadAll returns all that a new client gets for its requests.
+func sendAndReadAll(t *testing.T, s *testProxy, requests string) string {
+	t.Helper()
+	c := s.dial()
+	defer c.Close()
+	io.WriteString(c, requests)
+	got, err := io.ReadAll(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(got)
+}
