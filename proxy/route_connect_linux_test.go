@@ -25,13 +25,14 @@ func TestConnectLeadsPastNoRouteThatRefuses(t *testing.T) {
 		response string
 		tunnel   bool
 	}{
-		"path":                           {byPath, sized, false},
-		"client_acl":                     {byList, sized, false},
-		"respond":                        {byStatus, sized, false},
-		"chunked":                        {byPath, chunked, false},
-		"no content":                     {byPath, empty, false},
-		"a forward proxy":                {byPath, ofProxy, true},
-		"a faulty proxy, and no refusal": {[]state.Op{setIn("staff", state.OptRespond, state.Text("200"))}, sized, true},
+		"path":                          {byPath, sized, false},
+		"client_acl":                    {byList, sized, false},
+		"respond":                       {byStatus, sized, false},
+		"maintenance":                   {[]state.Op{setIn("staff", state.OptMaintenance, state.Text("on"))}, sized, false},
+		"chunked":                       {byPath, chunked, false},
+		"no content":                    {byPath, empty, false},
+		"a forward proxy":               {byPath, ofProxy, true},
+		"a faulty proxy, and no routes": {[]state.Op{state.SetRoute{Pattern: "*/secret"}}, sized, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := answersConnect(t, c.response)

@@ -31,7 +31,7 @@ func (sameEdits) Identify(netip.Addr, []byte) (netip.Addr, bool) { return netip.
 
 func (r sameEdits) Route([]byte) (Edits, bool) { return Edits(r), true }
 
-func (sameEdits) Restricted() bool { return false }
+func (sameEdits) HasRoutes() bool { return false }
 
 func editing(e Edits, size int) *driver {
 	d := &driver{size: size}

@@ -100,7 +100,7 @@ func (x *Exchange) FromClient(out, in []byte, stays func(head []byte) bool) (_ [
 			if x.requests.Router != nil {
 				edits, edited = x.requests.Router.Route(out[begin:])
 				if x.requests.Request.method == connectMethod {
-					x.responses.restricted = x.requests.Router.Restricted()
+					x.responses.behindRoutes = x.requests.Router.HasRoutes()
 				}
 			}
 			if edited {

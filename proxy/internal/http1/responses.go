@@ -30,7 +30,7 @@ type ResponseParser struct {
 	final   bool // the head of a final response has been read
 	refused bool // a request with a body got a redirect or an error
 
-	restricted   bool // at the latest CONNECT, see Router.Restricted
+	behindRoutes bool // at the latest CONNECT, see Router.HasRoutes
 	dropsSurplus bool // bytes that answer no request are not consumed
 	surplus      int  // their number in the latest call of Parse
 
@@ -262,7 +262,7 @@ func (p *ResponseParser) endOfHead() (switched bool) {
 	case !asked:
 		p.stopParsing()
 		return false
-	case connected && p.restricted && h.isFramed():
+	case connected && p.behindRoutes && h.isFramed():
 		// The server has probably ignored the method, and would serve whatever requests a tunnel carried.
 		// It may also be a faulty proxy, so no other client may get this connection.
 		p.stopParsing()
