@@ -20,10 +20,10 @@ var routeOptionScenarios = []httpScenario{
 		s.want(s.do("GET", "/a.JpG", nil), "200 static")
 		s.want(s.do("GET", "/a.J%50G", nil), "200 static")
 		s.want(s.do("GET", "/app/head/A", nil), "200 /head/A [127.0.0.1]")
-		s.want(s.do("GET", "/a.J%2550G", nil)[:3], "400")
 
 		s.route("*/app/admin", "staff", s.newSite("staff").address)
 		s.want(s.do("GET", "/App/admin", nil), "200 staff")
+		s.want(s.do("GET", "/a.J%2550G", nil)[:3], "400") // last, since it ends an HTTP/1 connection
 	}},
 	{name: "strip puts a new prefix in place of the old one", run: func(s *httpRig) {
 		s.route("*/v2", "app", s.newSite("app").address)
