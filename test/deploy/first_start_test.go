@@ -124,7 +124,9 @@ func (m *machine) hosts() string {
 func (m *machine) door() []string {
 	file := m.at("door")
 	text := fmt.Sprintf("#!/bin/sh\nset -e\nmount --bind %s/system/etc /etc\nmount --bind %[1]s/system/run /run\nPATH=%[1]s/system/bin:%s:$PATH\nexec sh -c \"$1\"\n", m.Dir, m.site.bin)
-	must(m.site.t, rig.WriteProgram(file, []byte(text)))
+	if old, _ := os.ReadFile(file); string(old) != text { // an earlier command may be starting it just now
+		must(m.site.t, rig.WriteProgram(file, []byte(text)))
+	}
 	return []string{"unshare", "--mount", file}
 }
 
