@@ -102,6 +102,16 @@ func bySignal(name string, signal syscall.Signal) departure {
 	}}
 }
 
+// holderAfter waits until another node serves. The old holder may answer for a moment after its
+// departure, since a signal takes effect only when the process next runs.
+func (s *suite) holderAfter(t *testing.T, d departure, old *lab.Node) (holder *lab.Node) {
+	t.Helper()
+	if !rig.Eventually(3*rig.Patience, func() bool { holder = s.holder(t); return holder != old }) {
+		t.Fatalf("%s: %s still serves", d.name, old.Name)
+	}
+	return holder
+}
+
 // outlive makes the holder depart once every node has n records. It calls check when another node
 // serves, and again when the old holder is back.
 func (s *suite) outlive(t *testing.T, d departure, n int, check func() error) {
@@ -109,9 +119,7 @@ func (s *suite) outlive(t *testing.T, d departure, n int, check func() error) {
 	s.awaitRecords(t, n, s.Nodes...)
 	old := s.holder(t)
 	mend := d.do(t, s, old)
-	if !rig.Eventually(3*rig.Patience, func() bool { return s.holder(t) != old }) {
-		t.Fatalf("%s: %s still serves", d.name, old.Name)
-	}
+	s.holderAfter(t, d, old)
 	if err := check(); err != nil {
 		t.Fatalf("%s: %v", d.name, err)
 	}
@@ -222,7 +230,7 @@ func TestReturningHolderOfAPairTakesNoConnectionAway(t *testing.T) {
 		stop()
 		changing.Wait()
 		mend := d.do(t, s, old)
-		holder := s.holder(t)
+		holder := s.holderAfter(t, d, old)
 		set, n := s.openStreams(lab.VIP)
 		s.awaitRecords(t, n, holder)
 		mend()

@@ -91,9 +91,7 @@ func TestReturningHolderDrainsWhatNobodyHasReset(t *testing.T) {
 			}
 			old, quiet, sending := s.holder(t), s.open(idle(lab.VIP), idle(lab.VIP6)), s.open(idle(lab.VIP))
 			mend := d.do(t, s, old)
-			if !rig.Eventually(3*rig.Patience, func() bool { return s.holder(t) != old }) {
-				t.Fatalf("%s still serves", old.Name)
-			}
+			s.holderAfter(t, d, old)
 			if r := s.check(sending); r.Count(streams.Reset) != 2 {
 				t.Fatalf("got %v, want two resets", r.Err())
 			}
