@@ -27,18 +27,21 @@ func TestDialogue(t *testing.T) {
 		name       string
 		nodes      int
 		asRoot     bool
+		elsewhere  bool // the file is not in /etc/pen
 		answers    string
 		servedFrom string
 	}{
-		{"root, standalone", 1, true, `\n\n10.0.1.1\n\n`, "10.0.0.11:80"},
-		{"root, cluster", 3, true, `10.0.0.12 10.0.0.13\n10.0.0.10\n\n10.0.1.1\n\n`, address},
-		{"user, standalone", 1, false, `\n8080\n10.0.1.1:80\n\n`, "10.0.0.11:8080"},
-		{"user, cluster", 3, false, `10.0.0.12 10.0.0.13\nnone\n8080\n10.0.1.1:80\n\n`, "10.0.0.12:8080"},
+		{"root, standalone", 1, true, false, `\n\n10.0.1.1\n\n`, "10.0.0.11:80"},
+		{"root, cluster", 3, true, false, `10.0.0.12 10.0.0.13\n10.0.0.10\n\n10.0.1.1\n\n`, address},
+		{"root, standalone, elsewhere", 1, true, true, `\n\n10.0.1.1\n\n`, "10.0.0.11:80"},
+		{"root, cluster, elsewhere", 3, true, true, `10.0.0.12 10.0.0.13\n10.0.0.10\n\n10.0.1.1\n\n`, address},
+		{"user, standalone", 1, false, true, `\n8080\n10.0.1.1:80\n\n`, "10.0.0.11:8080"},
+		{"user, cluster", 3, false, true, `10.0.0.12 10.0.0.13\nnone\n8080\n10.0.1.1:80\n\n`, "10.0.0.12:8080"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newSite(t, c.nodes, "one.conf", readUnit(t, "pen.service"))
 			command, socket := "pen --init", "/run/pen/ctl"
-			if !c.asRoot {
+			if c.elsewhere {
 				command += " -F /run/home/pen/pen.conf"
 				socket = "/run/home/pen/ctl"
 			}
@@ -56,6 +59,9 @@ func TestDialogue(t *testing.T) {
 			if len(lines) != c.nodes+2 {
 				t.Fatalf("want a start for each node, apply and a query, got\n%s", out)
 			}
+			if usual := regexp.MustCompile(`/run/pen|/var/lib/pen`); c.elsewhere && usual.MatchString(out) {
+				t.Errorf("the commands would reach the machine's usual pen:\n%s", out)
+			}
 			a.inside(as(c.asRoot, lines[0][1]))
 			for i, m := range s.nodes[1:] {
 				pack, login, _ := strings.Cut(lines[1+i][1], " | ssh ")
@@ -67,7 +73,7 @@ func TestDialogue(t *testing.T) {
 				a.until("", func() (string, error) { return a.Run(t.Context(), append(a.door(), as(c.asRoot, line[1]))...) })
 			}
 			s.answers(c.servedFrom, "web")
-			if c.asRoot { // pen has given up root, and may not read site.conf
+			if !c.elsewhere { // pen has given up root, and may not read site.conf
 				const diff, hint = "script -qec 'penctl diff' /dev/null", "penctl apply /etc/pen/site.conf check"
 				before := a.inside(diff)
 				after := a.inside("echo timeout 7 >>/etc/pen/site.conf; " + diff)

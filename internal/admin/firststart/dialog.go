@@ -168,12 +168,18 @@ func (d *dialog) offerStoredConfig(ctx context.Context) (bool, error) {
 	answer, err := d.ask(ctx, question, "yes", func(text string) (string, error) {
 		switch strings.ToLower(text) {
 		case "y", "yes":
+			if err := checkSiteIsFree(d.file); err != nil {
+				return "", fmt.Errorf("%w, or enter no", err)
+			}
 			return "yes", nil
 		case "n", "no":
 			return "no", nil
 		}
 		return "", errors.New("enter yes, or no to keep the services in each node's own file")
 	})
+	if errors.Is(err, ErrMissing) {
+		return false, missing("--stored-config or --no-stored-config")
+	}
 	return answer == "yes", err
 }
 

@@ -2,6 +2,8 @@ package firststart
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -101,4 +103,48 @@ func TestAnswersForTheSiteAreChecked(t *testing.T) {
 	if left, _ := os.ReadDir(dir); len(left) != 2 {
 		t.Errorf("want two files, got %v", left)
 	}
+}
+
+func TestAnExistingSiteIsNamedAndKept(t *testing.T) {
+	for _, c := range []struct {
+		name, args, answers string
+		writes              bool
+	}{
+		{"in the dialogue", "80 10.0.1.1", "\n\nno\n", true},
+		{"on the command line", "--stored-config 80 10.0.1.1", "\n", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			d := newDesk(t, strings.Fields(c.args)...)
+			site := filepath.Join(filepath.Dir(d.file), siteName)
+			if err := errors.Join(os.Mkdir(filepath.Dir(site), 0o755), os.WriteFile(site, []byte("listen 99\n"), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			d.cfg.In = strings.NewReader(c.answers)
+			err := Run(t.Context(), d.cfg)
+			said := fmt.Sprint(&d.out, err)
+			if (err == nil) != c.writes || !strings.Contains(said, site+", which already exists") {
+				t.Errorf("got %s", said)
+			}
+			if text, _ := os.ReadFile(site); string(text) != "listen 99\n" {
+				t.Errorf("site.conf has become %q", text)
+			}
+		})
+	}
+}
+
+func TestTheNodesFileCannotHaveTheSitesName(t *testing.T) {
+	err := checkSiteIsFree(filepath.Join(t.TempDir(), siteName))
+	if err == nil || !strings.Contains(err.Error(), "-F") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestTheEndOfInputNamesTheOptionsForStoredConfig(t *testing.T) {
+	d := newDesk(t, "80", "10.0.1.1")
+	d.cfg.In = strings.NewReader("\n")
+	err := Run(t.Context(), d.cfg)
+	if !errors.Is(err, ErrMissing) || !strings.Contains(err.Error(), "--no-stored-config") {
+		t.Errorf("got %v", err)
+	}
+	d.leftNothing()
 }

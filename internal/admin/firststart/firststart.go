@@ -58,9 +58,15 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	if _, err := os.Lstat(file); err == nil {
-		return fmt.Errorf("%s already exists and was not changed: check it with pen --check -F %[1]s, or name another file with -F", file)
+		return fmt.Errorf("%s already exists and was not changed: check it with pen --check -F %[1]s, "+
+			"or set up a second pen with --instance NAME or -F FILE", file)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
+	}
+	if settings(line).StoredConfig {
+		if err := checkSiteIsFree(file); err != nil {
+			return err
+		}
 	}
 	d := &dialog{
 		file:     file,
@@ -122,6 +128,18 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 		fmt.Fprint(cfg.Out, "\nNothing was written. Try again; Enter keeps an answer.\n\n")
 	}
+}
+
+// checkSiteIsFree returns an error if the file of the services cannot be created beside file.
+func checkSiteIsFree(file string) error {
+	if filepath.Base(file) == siteName {
+		return fmt.Errorf("stored_config needs the name %s for the services: name another file with -F", siteName)
+	}
+	site := filepath.Join(filepath.Dir(file), siteName)
+	if _, err := os.Lstat(site); err == nil {
+		return fmt.Errorf("stored_config needs %s, which already exists: move that file away", site)
+	}
+	return nil
 }
 
 // render is the text of the file.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"pen/internal/base/textfmt"
@@ -32,7 +33,8 @@ func (d *dialog) printNextSteps(f *files, peers []config.Peer) {
 		}
 		others++
 		if others == 1 {
-			fmt.Fprint(d.out, "\nThe other nodes need the same two files. Install pen there, then type here (whoever\nhas the key can join, so copy it only over ssh):\n\n")
+			fmt.Fprintf(d.out, "\nThe other nodes need %s and the key. Install pen there, then type here (whoever\n", filepath.Base(f.path))
+			fmt.Fprint(d.out, "has the key can join, so copy it only over ssh):\n\n")
 		}
 		fmt.Fprintf(d.out, "  tar -C %s -c %s | ssh %s%s %s\n", dir, program.CommandLine(names...), f.start.login, p.Addr.Addr(), there)
 	}
@@ -54,7 +56,7 @@ type start struct {
 	command string // for a shell
 	control string // the arguments of penctl
 	login   string // what precedes the host in ssh's destination
-	dataDir string // of a user's own pen with stored_config; otherwise empty
+	dataDir string // the data_dir beside the file, if command names one
 
 	bySystemd bool
 }
@@ -68,30 +70,44 @@ func planStart(inst instance.Name, file string, stored bool, l config.Local) sta
 		s.control = "-i " + string(inst)
 		options = "--instance " + string(inst)
 	}
+	isUnitsFile := file == inst.File(instance.ConfigDir)
+	isRoot := os.Geteuid() == 0
 	_, err := os.Stat("/run/systemd/system") // as sd_booted(3)
 	switch {
-	case err == nil && file == inst.File(instance.ConfigDir):
+	case err == nil && isUnitsFile:
 		s.command = "systemctl enable --now " + inst.Unit()
 		s.bySystemd = true
-	case os.Geteuid() == 0:
+	case isRoot && stored && inst == "" && !isUnitsFile:
+		// The usual socket and data_dir may be those of another pen, whose services `apply` would replace.
+		s.placeBeside(file, l, "-u", unprivilegedUser())
+	case isRoot:
 		if stored && inst == "" && len(l.Peers) == 0 && l.DataDir == "" { // instances and clusters have a default
 			options += " --data-dir " + inst.DataDir()
 		}
 		s.command = fmt.Sprintf("mkdir -p %s && pen -u %s %s -F %s", inst.RunDir(), unprivilegedUser(), options, program.CommandLine(file))
 	case stored || inst != "": // a fixed port or state directory would be the same for all instances
-		socket := filepath.Join(filepath.Dir(file), "ctl")
-		dataDir := filepath.Join(filepath.Dir(file), "state")
-		s.command = program.CommandLine("pen", "-C", socket, "--data-dir", dataDir, "-F", file)
-		s.control = program.CommandLine(socket)
+		s.placeBeside(file, l)
 		if stored {
 			s.login = "" // as root, pen would refuse to open the control port
-			s.dataDir = dataDir
 		}
 	default:
 		s.command = "pen -C 8888 -F " + program.CommandLine(file)
 		s.control = "localhost:8888"
 	}
 	return s
+}
+
+// placeBeside plans a start with these options, and with the control socket in the directory of the
+// file. The data_dir is there too, unless the settings l name one.
+func (s *start) placeBeside(file string, l config.Local, options ...string) {
+	socket := filepath.Join(filepath.Dir(file), "ctl")
+	words := slices.Concat([]string{"pen"}, options, []string{"-C", socket})
+	if l.DataDir == "" {
+		s.dataDir = filepath.Join(filepath.Dir(file), "state")
+		words = append(words, "--data-dir", s.dataDir)
+	}
+	s.command = program.CommandLine(append(words, "-F", file)...)
+	s.control = program.CommandLine(socket)
 }
 
 // unprivilegedUser returns the user that a pen started by root should become.
