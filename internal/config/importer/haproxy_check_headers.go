@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -10,9 +11,12 @@ import (
 const plainRequest = "a check sends no body, and a header only by `health_header NAME VALUE`, whose value is literal and not secret: " +
 	"if the servers need more, `health exec` can run your own check"
 
+// secretHeader matches the name of a header whose value may be a credential.
+var secretHeader = regexp.MustCompile(`(?i)auth|login|pass|key|token|secret|cookie|session|signature|credential`)
+
 // addHeader gives the check a header, and reports whether the servers get it as from haproxy. It
-// refuses a value with a %, which begins a variable, and a login, which `health_header` would show to
-// every viewer.
+// refuses a value with a %, which begins a variable, and a credential, which `health_header` would show
+// to every viewer.
 func (c *check) addHeader(name, value string) bool {
 	header := state.HealthHeader{Name: name, Value: value}
 	switch {
@@ -20,7 +24,7 @@ func (c *check) addHeader(name, value string) bool {
 		return strings.EqualFold(value, "close") // as in every check
 	case value == "", header.Check() != nil, len(c.headers) == state.MaxHealthHeaders:
 		return false
-	case strings.Contains(value, "%"), strings.Join(strings.Fields(value), " ") != value, login.MatchString(name):
+	case strings.Contains(value, "%"), strings.Join(strings.Fields(value), " ") != value, secretHeader.MatchString(name):
 		return false
 	case slices.ContainsFunc(c.headers, func(other state.HealthHeader) bool { return other.Key() == header.Key() }):
 		return false
