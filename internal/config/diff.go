@@ -135,6 +135,9 @@ func serviceLines(s *state.Service) (all []settingLine) {
 		if what == "error_page" && len(words) > 1 && words[1] != "503" { // as the options are named
 			what += " " + words[1]
 		}
+		if what == "balance" { // the line of a key
+			what = state.OptHashKey.String()
+		}
 		if what == "health_header" {
 			what = healthHeaderSubject(words[1])
 		}

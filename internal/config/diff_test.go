@@ -52,7 +52,8 @@ func TestDifferences(t *testing.T) {
 func TestSubjectsOfOperationsAndLines(t *testing.T) {
 	first := plan(t, read(t, "listen 80\nserver 0 address 10.0.1.1 port 80\nserver 1 address 10.0.1.2 port 80\nabuse 10.0.1.9:80\nservice web\nlisten 81\n")).View
 	second := plan(t, read(t, "listen 82\nserver 0 address 10.0.1.1 port 82\nacl 3 permit 10.0.0.0 255.0.0.0\nclient_acl 3\ncontrol_acl 3\ndrain_timeout 9\n"+
-		"idle_timeout 7\nhash\nprio\nweight\nemergency 10.0.1.8:80\ntcp_fastclose up\nsource 10.0.0.1\nservice web\nlisten 83\nbacklog 99\n")).View
+		"idle_timeout 7\nhash\nprio\nweight\nemergency 10.0.1.8:80\ntcp_fastclose up\nsource 10.0.0.1\nservice web\nlisten 83\nbacklog 99\n"+
+		"http\nbalance hash path\nbody_max 1M\n")).View
 	var ops, lines []string
 	for _, o := range state.Diff(first, second) {
 		ops = append(ops, Subjects(o))
