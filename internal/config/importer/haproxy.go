@@ -97,6 +97,7 @@ func (h *haproxy) finish(to *setup) {
 	h.services(to)
 	if len(h.nodes) > 1 {
 		to.nodes = append(to.nodes, h.nodes...)
+		to.mostNodes = max(to.mostNodes, countDistinct(h.nodes))
 		to.complete = true
 	}
 	for _, at := range h.peers {

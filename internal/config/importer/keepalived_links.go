@@ -1,6 +1,10 @@
 package importer
 
-import "slices"
+import (
+	"slices"
+
+	"pen/internal/config"
+)
 
 // pen moves the addresses away from a node that has lost one of their interfaces, but only with a
 // quorum. A pair has none once the interface of its `peers` fails, and the holder then keeps the
@@ -10,6 +14,12 @@ const (
 	pairRemedies = "put `peers` on the clients' network, or add a witness"
 	directCable  = "never track a direct cable between the nodes, or the survivor gives the addresses up when the other machine is off"
 )
+
+// implyLink notes an interface that keepalived tracks although no list names it.
+func (k *keepalived) implyLink(i *instance, at config.Pos, link string) {
+	entry := &block{statement: statement{at, []word{{text: link}}}}
+	k.tracked = append(k.tracked, tracked{block: entry, kind: "track_interface", of: i, implied: true})
+}
 
 // isAddressLink reports whether t is an interface that has a virtual address.
 func (k *keepalived) isAddressLink(t tracked) bool {
@@ -59,11 +69,7 @@ func (s *setup) mayBePair() bool {
 	if s.peers != nil {
 		return len(s.peers) < 3
 	}
-	nodes := len(s.namedPeers())
-	if s.omitsOwnNode() {
-		nodes++
-	}
-	return nodes < 3
+	return s.mostNodes < 3
 }
 
 // hasSeveralLinks reports whether the virtual addresses are on more than one interface.

@@ -8,11 +8,14 @@ import (
 
 func TestAPairWithTwoNetworksTracksItsLinks(t *testing.T) {
 	const (
-		pair     = "10.0.1.1,10.0.1.2"
-		inner    = "vrrp_instance a {; interface eth1; virtual_ipaddress {; 10.0.1.10/24; }; "
-		both     = inner + "virtual_ipaddress {; 10.0.0.10/24 dev eth0; }; "
-		listed   = both + "track_interface {; eth0; eth1; }; "
-		group    = "vrrp_sync_group g {; group {; a; b; }; }; " + inner + "}; vrrp_instance b {; interface eth0; virtual_ipaddress {; 10.0.0.10/24; }; "
+		pair         = "10.0.1.1,10.0.1.2"
+		inner        = "vrrp_instance a {; interface eth1; virtual_ipaddress {; 10.0.1.10/24; }; "
+		both         = inner + "virtual_ipaddress {; 10.0.0.10/24 dev eth0; }; "
+		listed       = both + "track_interface {; eth0; eth1; }; "
+		group        = "vrrp_sync_group g {; group {; a; b; }; }; " + inner + "}; vrrp_instance b {; interface eth0; virtual_ipaddress {; 10.0.0.10/24; }; "
+		unicastGroup = inner + "unicast_src_ip 10.0.1.1; unicast_peer {; 10.0.1.2; }; }; " +
+			"vrrp_sync_group g {; group {; a; b; }; }; vrrp_instance b {; interface eth0; virtual_ipaddress {; 10.0.0.10/24; }; " +
+			"unicast_src_ip 10.0.0.1; unicast_peer {; 10.0.0.2; }; "
 		weighted = "track_script {; w; }; }; vrrp_script w {; script /bin/w; weight -20; "
 		strict   = "track_script {; s; }; "
 		scripts  = "}; vrrp_script s {; script /bin/s; }"
@@ -22,17 +25,23 @@ func TestAPairWithTwoNetworksTracksItsLinks(t *testing.T) {
 		name, text, peers string
 		links             string
 		serves, leftOpen  bool
+		asksForPeers      bool
 	}{
 		{name: "listed", text: listed, peers: pair, links: "eth0 eth1"},
 		{name: "sync group", text: group, peers: pair, links: "eth1 eth0"},
 		{name: "no node is named", text: listed, links: "eth0 eth1"},
 		{name: "one other node", text: listed + "unicast_peer {; 10.0.1.2; }; ", links: "eth0 eth1"},
-		{name: "two other nodes", text: listed + "unicast_peer {; 10.0.1.2; 10.0.1.3; }; "},
+		{name: "one file for both nodes", text: listed + "unicast_peer {; 10.0.1.1; 10.0.1.2; }; ", links: "eth0 eth1"},
+		{name: "two other nodes", text: listed + "unicast_src_ip 10.0.1.1; unicast_peer {; 10.0.1.2; 10.0.1.3; }; "},
+		{name: "this node twice", text: listed + "unicast_src_ip 10.0.1.1; unicast_peer {; 10.0.1.1; 10.0.1.2; }; ", links: "eth0 eth1"},
+		{name: "nodes on each network", text: unicastGroup, links: "eth1 eth0", asksForPeers: true},
+		{name: "an address's interface", text: both, peers: pair, links: "eth0 eth1"},
+		{name: "no_track", text: inner + "virtual_ipaddress {; 10.0.0.10/24 dev eth0 no_track; }; ", peers: pair, links: "eth1"},
 		{name: "three nodes", text: listed, peers: pair + ",10.0.1.3"},
 		{name: "a witness", text: group, peers: pair + ",10.0.1.3:witness"},
 		{name: "one network", text: inner + "track_interface {; eth1; }; ", peers: pair},
 		{name: "a link without an address", text: inner + "track_interface {; eth2; }; ", peers: pair, links: "eth2"},
-		{name: "dont_track_primary", text: both + "dont_track_primary; ", peers: pair},
+		{name: "dont_track_primary", text: both + "dont_track_primary; ", peers: pair, links: "eth0"},
 		{name: "a weight", text: listed + weighted, peers: pair, serves: true, leftOpen: true},
 		{name: "a link's weight", text: both + "track_interface {; eth0 weight -20; }; ", peers: pair, leftOpen: true},
 		{name: "a weight and three nodes", text: listed + weighted, peers: pair + ",10.0.1.3", serves: true},
@@ -54,6 +63,9 @@ func TestAPairWithTwoNetworksTracksItsLinks(t *testing.T) {
 			}
 			if got := regexp.MustCompile(`danger: .*keeps the addresses, even if`).MatchString(notes); got != c.leftOpen {
 				t.Errorf("a danger: got %t, want %t in\n%s", got, c.leftOpen, notes)
+			}
+			if got := strings.Contains(notes, "one for each machine"); got != c.asksForPeers {
+				t.Errorf("a note on the nodes' addresses: got %t, want %t in\n%s", got, c.asksForPeers, notes)
 			}
 			advice := regexp.MustCompile("clients' network, or add a witness.*`track link`.*never track a direct cable")
 			if got, want := advice.MatchString(notes), c.links != "" || c.leftOpen; got != want {

@@ -20,7 +20,7 @@ type tracked struct {
 	kind string    // the word of the list
 	of   *instance // nil: of a group
 
-	implied bool // it is the `interface` of an instance, and in no list
+	implied bool // it is the interface of an instance or of an address, and in no list
 }
 
 // pace is how often a script runs, and how many runs change its verdict.

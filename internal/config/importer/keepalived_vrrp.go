@@ -57,11 +57,13 @@ func (k *keepalived) instance(b *block) {
 			k.markTranslated(s.at)
 		}
 	}
+	known := len(k.to.nodes)
 	for _, s := range b.inner {
 		if _, isHook := hookRoles[s.arg(0)]; !isHook {
 			k.instanceWord(i, s)
 		}
 	}
+	k.to.mostNodes = max(k.to.mostNodes, countDistinct(k.to.nodes[known:]))
 	for _, s := range b.inner { // they are told the priority
 		k.hook(s, "INSTANCE", b.arg(1), i.priority)
 	}
@@ -70,8 +72,7 @@ func (k *keepalived) instance(b *block) {
 	}
 	// keepalived tracks the interface of its advertisements, too.
 	if i.link != "" && b.last("dont_track_primary") == nil {
-		entry := &block{statement: statement{b.last("interface").at, []word{{text: i.link}}}}
-		k.tracked = append(k.tracked, tracked{block: entry, kind: "track_interface", of: i, implied: true})
+		k.implyLink(i, b.last("interface").at, i.link)
 	}
 }
 
@@ -137,6 +138,10 @@ func (k *keepalived) node(s *block, i int) {
 	k.to.nodes = append(k.to.nodes, s.arg(i))
 }
 
+func countDistinct(texts []string) int {
+	return len(slices.Compact(slices.Sorted(slices.Values(texts))))
+}
+
 // address takes a virtual address over: ADDRESS[/LEN] [dev LINK] and more.
 func (k *keepalived) address(i *instance, s *block) {
 	prefix, err := netip.ParsePrefix(s.arg(0))
@@ -165,6 +170,9 @@ func (k *keepalived) address(i *instance, s *block) {
 		}
 	}
 	k.markTranslated(s.at)
+	if v.link != "" && v.link != i.link && !slices.Contains(s.args(1), "no_track") {
+		k.implyLink(i, s.at, v.link)
+	}
 	if slices.Contains(k.to.foreign, prefix.Addr()) {
 		k.notes.mistake(s.pos(0), "%v is in another instance as well: remove it from one", prefix.Addr())
 	}

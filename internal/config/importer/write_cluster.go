@@ -20,7 +20,12 @@ func (w *writer) cluster(s *setup) {
 	if w.dir == "" {
 		w.notes.add(missing, s.at, "cluster_key", "generate a key with `pen --genkey > cluster.key`, and copy it beside the file of each node")
 	}
-	switch named := s.namedPeers(); {
+	named := s.namedPeers()
+	if s.peers == nil && len(named) > s.mostNodes {
+		w.notes.add(missing, s.at, "peers", "the files name different addresses in different places, and `peers` needs one for each machine: "+
+			"if a machine has several, import again with `--peers` and the addresses on the clients' network")
+	}
+	switch {
 	case s.peers != nil:
 		for _, n := range named {
 			if indexOfPeer(s.peers, n.Addr.Addr()) < 0 {
