@@ -11,6 +11,8 @@ func TestHeadersOfChecks(t *testing.T) {
 		{"close", send + "hdr Connection close", []string{"!health_header", "!warning"}},
 		{"after the version", old + `Host:\ a.org:80\r\nA:\ b\ c\r\nD:e`, []string{"health_host a.org\nhealth_header A b c\nhealth_header D e\n", "!warning"}},
 		{"another header that ends in Host", old + `X-Forwarded-Host:\ a.org`, []string{"health_header X-Forwarded-Host a.org\n", "!health_host", "!warning"}},
+		{"a value with localhost", old + `Referer:\ http://localhost:8080/`, []string{"health_header Referer http://localhost:8080/\n", "!health_host"}},
+		{"a name with an underscore", old + `X_Host:\ a.org\r\nHost:\ b.org`, []string{"health_host b.org\nhealth_header X_Host a.org\n"}},
 		{"twice", send + "hdr A b hdr a c", []string{"health_header A b\n", "!health_header a", "danger: "}},
 		{"body after the version", old + `A:\ b\r\n\r\nc`, []string{"danger: "}},
 		{"variable", send + "hdr A %[srv_name]", lost},

@@ -152,7 +152,7 @@ func (c *check) leniency(option string) string {
 	case kind == "postgres":
 		return refusedUser + ", and use `health postgres primary` to find a primary"
 	case kind == "mysql" && c.user != "": // without a user, haproxy reads only the greeting
-		return refusedUser
+		return refusedUser + ", and name a new user with that password in `health_user`, since haproxy's has none"
 	case kind == "redis" && !c.password:
 		return "a server that demands a password gets clients now: `health tcp PING\\r\\n +PONG` keeps it out"
 	case kind == "ldap":
@@ -245,7 +245,7 @@ func (h *haproxy) connectRules(c *check, rules []*statement) {
 }
 
 var (
-	hostHeader  = regexp.MustCompile(`(?i)(?:^|[^-])Host:\s*([^\s:]+)`)
+	hostHeader  = regexp.MustCompile(`(?i)(?:^|\s|[r\\]n)Host:\s*([^\s:]+)`) // also after a mangled line break
 	otherHeader = regexp.MustCompile(`[A-Za-z]:`)
 )
 

@@ -44,11 +44,16 @@ func (f *frontend) reportUnawaited() {
 
 const nonTLSRoute = "`route @nontls SERVICE` takes the clients that do not begin with TLS"
 
-// adviseNonTLSRoute points to the route that replaces a choice of backend by req.ssl_hello_type.
+// adviseNonTLSRoute points to the route that replaces a choice of backend by req.ssl_hello_type. Routes by
+// SNI are planned for clients with TLS, so beside them the other clients lose their backend.
 func (f *frontend) adviseNonTLSRoute() {
 	for _, r := range f.rules {
-		if r.to != nil && r.testsAny(ofHello) && !f.reads {
-			r.report(needless, nonTLSRoute)
+		if r.to == nil || !r.testsAny(ofHello) || f.reads {
+			continue
 		}
+		if f.looksAt[ofPassedSNI] && !r.testsAny(ofPassedSNI) {
+			r.report(danger, "a client that does not begin with TLS now takes the route for clients without a name")
+		}
+		r.report(needless, nonTLSRoute)
 	}
 }

@@ -5,10 +5,13 @@ import "testing"
 func TestNotesPointToWordsThatAreNotTranslated(t *testing.T) {
 	const sni = "mode tcp; use_backend b if { req.ssl_sni a.org }; backend b; server b 10.0.0.2:443"
 	const hello = "{ req.ssl_hello_type 1 }"
+	const waits = "mode tcp; tcp-request inspect-delay 2s; tcp-request content accept if " + hello + "; "
 	for _, c := range []translation{
 		{"new prefix", `http-request replace-path /v2/(.*) /api/\1`, []string{"UNRESOLVED", "strip PREFIX`"}},
 		{"no TLS", sni, []string{"`route @nontls SERVICE`"}},
 		{"TLS or not", "mode tcp; use_backend b if " + hello + "; backend b; server b 10.0.0.2:443", []string{"danger: use_backend", "note: use_backend: `route @nontls SERVICE`"}},
+		{"TLS or not, beside names", waits + "use_backend c unless " + hello + "; " + sni + "; backend c; server c 10.0.0.3:22", []string{"danger: use_backend: a client that does not begin with TLS"}},
+		{"TLS and a name", waits + "use_backend b if " + hello + " { req.ssl_sni a.org }; backend b; server b 10.0.0.2:443", []string{"!danger: use_backend"}},
 		{"only waits for TLS", "mode tcp; tcp-request content accept if " + hello, []string{"!@nontls"}},
 		{"another condition", "mode tcp; use_backend b if { req.len 0 }; backend b; server b 10.0.0.2:443", []string{"!@nontls"}},
 		{"id", "unique-id-format %ci", []string{"$request_id"}},
