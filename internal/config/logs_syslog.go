@@ -56,8 +56,9 @@ func checkAccessLog(s *Statement) *Error {
 	return &Error{Pos: Pos{Column: extra.Column}, What: what, Want: "the end of the line"}
 }
 
-// fileLikeReceiver matches NAME:DIGITS, also after a scheme. A name with a directory is plainly a file.
-var fileLikeReceiver = regexp.MustCompile(`^(?:[a-z]+://)?([^/\\]+:[0-9]+)$`)
+// fileLikeReceiver matches NAME:DIGITS, also after a scheme or nginx's prefix. A name with a directory is
+// plainly a file.
+var fileLikeReceiver = regexp.MustCompile(`^(?:[a-z]+://|syslog:server=)?([^/\\]+:[0-9]+)$`)
 
 // accessLogLikeReceiver warns about a file whose name looks like an address, which is what the same
 // word means to `log`.

@@ -19,7 +19,12 @@ import (
 	"pen/internal/config"
 )
 
-const resolveInterval = time.Minute // between two lookups of a receiver's name
+// The times between two lookups of a receiver's name. Lines are lost until it has a first address, as when
+// the receiver's container starts after pen's.
+const (
+	resolveInterval    = time.Minute
+	unresolvedInterval = 2 * time.Second
+)
 
 // lookupFunc returns the addresses of a host, as config.LookupHost does.
 type lookupFunc func(ctx context.Context, host string, inUse []netip.Addr) ([]netip.Addr, error)
@@ -79,15 +84,17 @@ func headerHostname(name string) string {
 }
 
 func (r *remoteSyslog) keepResolving(ctx context.Context) {
-	tick := time.NewTicker(resolveInterval)
-	defer tick.Stop()
 	r.resolve(ctx)
 	close(r.looked)
 	for {
+		interval := resolveInterval
+		if address, _ := r.receiver(); !address.IsValid() {
+			interval = unresolvedInterval
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(interval):
 		case <-r.lookUpNow:
 		}
 		r.resolve(ctx)

@@ -152,16 +152,19 @@ func TestRemoteSyslogFollowsItsName(t *testing.T) {
 	expectCounts(t, c, 4, 2)
 }
 
-func TestRemoteSyslogResolvesEachMinute(t *testing.T) {
+func TestRemoteSyslogResolvesEachMinuteOnceItHasAnAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, names := remoteLog(t, "logs.test:514")
-		for _, answer := range []string{"", "127.0.0.1", "", "127.0.0.1"} {
-			if !names.answer(answer) {
-				t.Fatal("no lookup after a minute")
+		for i, step := range []struct {
+			answer string
+			pause  time.Duration
+		}{{"", 2 * time.Second}, {"", 2 * time.Second}, {"127.0.0.1", time.Minute}, {"", time.Minute}, {"127.0.0.1", time.Minute}} {
+			if !names.answer(step.answer) {
+				t.Fatalf("lookup %d is late", i)
 			}
-			time.Sleep(time.Minute - time.Second)
-			if names.answer(answer) {
-				t.Fatal("a lookup within the minute")
+			time.Sleep(step.pause - time.Second)
+			if names.answer(step.answer) {
+				t.Fatalf("lookup %d is followed by another within %v", i, step.pause)
 			}
 			time.Sleep(time.Second)
 		}
