@@ -74,3 +74,11 @@ func TestAPairWithTwoNetworksTracksItsLinks(t *testing.T) {
 		})
 	}
 }
+
+func TestAReversedLinkOfAnAddressIsADanger(t *testing.T) {
+	const text = "vrrp_instance a {; interface eth0; virtual_ipaddress {; 10.0.0.10/24; }; track_interface {; eth0 weight 20 reverse; }; }"
+	_, notes := imported(t, Options{}, "10.0.0.1,10.0.0.2", text)
+	if !strings.Contains(notes, "danger: eth0: `track` cannot prefer") {
+		t.Errorf("got\n%s", notes)
+	}
+}

@@ -52,11 +52,11 @@ func (k *keepalived) tracks() {
 			continue
 		}
 		k.markTranslated(t.at)
-		if k.isAddressLink(t) {
+		weight, reverse := weightOf(t.block, definition)
+		if k.isAddressLink(t) && !reverse {
 			links = append(links, t)
 			continue
 		}
-		weight, reverse := weightOf(t.block, definition)
 		if weight != 0 && t.kind == "track_script" && k.ignoresWeights(t.of) {
 			k.notes.add(missing, t.at, t.arg(0), "left out, since keepalived ignores a script with a weight at priority 255 and in a vrrp_sync_group: add `track exec` if it should count")
 			continue
