@@ -12,6 +12,7 @@ func TestBodyMaxFindings(t *testing.T) {
 		"http\nbody_max 1M": "",
 		"http\nbody_max 1M" + target + "body_max 1025K": "body_max 1025K is larger than the 1M of service default",
 		"http\nbody_max 1M" + target + "body_max 1024K": "",
+		"http\nbody_max 1M" + target + "no body_max":    "no body_max does not lift the 1M of service default",
 		"http\nbody_max 1M" + target:                    "",
 		"http" + target + "body_max 1G":                 "",
 	} {
