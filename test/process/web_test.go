@@ -365,6 +365,9 @@ func TestWebAnswersPrograms(t *testing.T) {
 	} {
 		contains(t, fmt.Sprintf("%+v", a), act("/api/v1/act", a), "error")
 	}
+	d.ask("http")
+	d.ask("balance hash path")
+	contains(t, "preview with a key", act("/api/v1/preview", facts.Action{Do: "drain", Service: "default", Server: new(0)}), "its keys move")
 }
 
 // TestReloadMovesWeb: the page moves with its file, new tokens count, and what can not be read

@@ -64,6 +64,9 @@ func (h *Handler) plan(ctx context.Context, a facts.Action) (planned, error) {
 		p.sentence = fmt.Sprintf("Server %s gets clients again, as soon as it answers.", server.Label())
 		return p, nil
 	}
+	if s := h.State.View().Service(service.Name); a.Do == "drain" && s != nil && s.HashesKey() {
+		do.clients = "its keys move to other servers at their next request"
+	}
 	until := ""
 	if a.Do == "out" {
 		if a.Seconds < 1 || a.Seconds > longestOut {
