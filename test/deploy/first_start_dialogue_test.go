@@ -66,8 +66,11 @@ func TestDialogue(t *testing.T) {
 			for i, m := range s.nodes[1:] {
 				pack, login, _ := strings.Cut(lines[1+i][1], " | ssh ")
 				destination, remote, _ := strings.Cut(login, " ")
+				if strings.HasPrefix(destination, "root@") != c.asRoot {
+					t.Errorf("it logs in as %s", destination)
+				}
 				a.inside(as(c.asRoot, pack) + " >" + m.at("files.tar"))
-				m.inside(as(strings.HasPrefix(destination, "root@"), "sh -c "+remote) + " <" + m.at("files.tar"))
+				m.inside(as(c.asRoot, "sh -c "+remote) + " <" + m.at("files.tar"))
 			}
 			for _, line := range lines[c.nodes:] {
 				a.until("", func() (string, error) { return a.Run(t.Context(), append(a.door(), as(c.asRoot, line[1]))...) })

@@ -154,3 +154,23 @@ func TestTheEndOfInputNamesTheOptionsForStoredConfig(t *testing.T) {
 	}
 	d.leftNothing()
 }
+
+func TestAFileElsewhereIsCheckedAndStartedWithItsOwnDataDir(t *testing.T) {
+	for _, named := range []bool{false, true} {
+		args := []string{"--stored-config", "80", "10.0.1.1"}
+		if named {
+			args = append([]string{"--data-dir", t.TempDir()}, args...)
+		}
+		d := newDesk(t, args...)
+		beside := filepath.Join(filepath.Dir(d.file), "state")
+		d.cfg.Check = func(_ context.Context, line *config.CommandLine) config.Report {
+			if got := settings(line).DataDir; (got == beside) == named {
+				t.Errorf("%v: checked with data_dir %q", args, got)
+			}
+			return nil
+		}
+		if err := Run(t.Context(), d.cfg); err != nil || strings.Contains(d.out.String(), "--data-dir") == named {
+			t.Errorf("%v: got %v after\n%s", args, err, &d.out)
+		}
+	}
+}

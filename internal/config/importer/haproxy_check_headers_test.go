@@ -21,6 +21,8 @@ func TestHeadersOfChecks(t *testing.T) {
 		{"token", send + "hdr X_Health_Token y", lost},
 		{"cookie", old + `Cookie:\ s=1`, lost},
 		{"upgrade", send + "hdr Connection upgrade hdr Upgrade websocket", lost},
+		{"keep-alive", send + "hdr Connection keep-alive", lost},
+		{"framing", send + "hdr Content-Length 0", lost},
 		{"two spaces", send + `hdr A "b  c"`, lost},
 		{"two requests", send + "hdr A b; http-check expect status 200; http-check send uri /other", lost},
 	} {

@@ -12,6 +12,7 @@ func TestNotesPointToWordsThatAreNotTranslated(t *testing.T) {
 		{"TLS or not", "mode tcp; use_backend b if " + hello + "; backend b; server b 10.0.0.2:443", []string{"danger: use_backend", "note: use_backend: `route @nontls SERVICE`"}},
 		{"TLS or not, beside names", waits + "use_backend c unless " + hello + "; " + sni + "; backend c; server c 10.0.0.3:22", []string{"danger: use_backend: a client that does not begin with TLS"}},
 		{"TLS and a name", waits + "use_backend b if " + hello + " { req.ssl_sni a.org }; backend b; server b 10.0.0.2:443", []string{"!danger: use_backend"}},
+		{"TLS or not, with HTTP", "mode http; use_backend b if " + hello + "; backend b; server b 10.0.0.2:80", []string{"!@nontls"}},
 		{"only waits for TLS", "mode tcp; tcp-request content accept if " + hello, []string{"!@nontls"}},
 		{"another condition", "mode tcp; use_backend b if { req.len 0 }; backend b; server b 10.0.0.2:443", []string{"!@nontls"}},
 		{"id", "unique-id-format %ci", []string{"$request_id"}},
