@@ -37,7 +37,7 @@ func (c *check) addHeader(name, value string) bool {
 // It reports whether the check sends all of them.
 func (c *check) addHeadersAfterVersion(text string) (complete bool) {
 	head, body, _ := strings.Cut(text, "\r\n\r\n")
-	lines := strings.Split(strings.TrimSuffix(head, "\r\n"), "\r\n")
+	lines := strings.Split(strings.TrimSuffix(head, "\r\n"), "\n")
 	hasHeader := func(text string) bool { return otherHeader.MatchString(hostHeader.ReplaceAllString(text, "")) }
 	if !hasHeader(text) {
 		return true

@@ -13,6 +13,7 @@ func TestHeadersOfChecks(t *testing.T) {
 		{"another header that ends in Host", old + `X-Forwarded-Host:\ a.org`, []string{"health_header X-Forwarded-Host a.org\n", "!health_host", "!warning"}},
 		{"a value with localhost", old + `Referer:\ http://localhost:8080/`, []string{"health_header Referer http://localhost:8080/\n", "!health_host"}},
 		{"a name with an underscore", old + `X_Host:\ a.org\r\nHost:\ b.org`, []string{"health_host b.org\nhealth_header X_Host a.org\n"}},
+		{"a bare line feed", old + `Host:\ a.org\nA:\ b`, []string{"health_host a.org\nhealth_header A b\n"}},
 		{"twice", send + "hdr A b hdr a c", []string{"health_header A b\n", "!health_header a", "danger: "}},
 		{"body after the version", old + `A:\ b\r\n\r\nc`, []string{"danger: "}},
 		{"variable", send + "hdr A %[srv_name]", lost},

@@ -125,6 +125,7 @@ func (h *haproxy) serve(to *setup, p *proxy) {
 	plans, uses := make([][]plannedRoute, len(listeners)), map[*proxy]int{}
 	for i := range listeners {
 		plans[i] = f.planRoutes(&listeners[i])
+		f.reportNonTLSClients(&listeners[i], plans[i][0].back)
 		for _, r := range plans[i] {
 			uses[r.back]++
 			f.reached[cmp.Or(r.back, r.headers)] |= listeners[i].scheme()

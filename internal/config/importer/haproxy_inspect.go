@@ -44,16 +44,24 @@ func (f *frontend) reportUnawaited() {
 
 const nonTLSRoute = "`route @nontls SERVICE` takes the clients that do not begin with TLS"
 
-// adviseNonTLSRoute points to the route that replaces a choice of backend by req.ssl_hello_type. Routes by
-// SNI are planned for clients with TLS, so beside them the other clients lose their backend.
+// adviseNonTLSRoute points to the route that replaces a choice of backend by req.ssl_hello_type.
 func (f *frontend) adviseNonTLSRoute() {
 	for _, r := range f.rules {
-		if r.to == nil || !r.testsAny(ofHello) || f.reads {
-			continue
+		if r.to != nil && r.testsAny(ofHello) && !f.reads {
+			r.report(needless, nonTLSRoute)
 		}
-		if f.looksAt[ofPassedSNI] && !r.testsAny(ofPassedSNI) {
-			r.report(danger, "a client that does not begin with TLS now takes the route for clients without a name")
+	}
+}
+
+// reportNonTLSClients reports if haproxy gives a client without TLS another backend than unnamed, which
+// the routes by SNI give it. They are planned for clients with TLS.
+func (f *frontend) reportNonTLSClients(l *listener, unnamed *proxy) {
+	if f.reads || l.tls || !f.looksAt[ofPassedSNI] || !f.looksAt[ofHello] {
+		return
+	}
+	for _, r := range possibleRules(f.routing, &request{frontend: f, listener: l, nonTLS: true}) {
+		if r.to != nil && r.to != unnamed && len(r.to.servers) > 0 {
+			r.report(danger, "a client that does not begin with TLS no longer reaches this backend: "+nonTLSRoute)
 		}
-		r.report(needless, nonTLSRoute)
 	}
 }

@@ -35,7 +35,7 @@ func TestAPairWithTwoNetworksTracksItsLinks(t *testing.T) {
 		{name: "two other nodes", text: listed + "unicast_src_ip 10.0.1.1; unicast_peer {; 10.0.1.2; 10.0.1.3; }; "},
 		{name: "this node twice", text: listed + "unicast_src_ip 10.0.1.1; unicast_peer {; 10.0.1.1; 10.0.1.2; }; ", links: "eth0 eth1"},
 		{name: "nodes on each network", text: unicastGroup, links: "eth1 eth0", asksForPeers: true},
-		{name: "an address's interface", text: both, peers: pair, links: "eth0 eth1"},
+		{name: "an address's interface", text: both, peers: pair, links: "eth1 eth0"},
 		{name: "no_track", text: inner + "virtual_ipaddress {; 10.0.0.10/24 dev eth0 no_track; }; ", peers: pair, links: "eth1"},
 		{name: "three nodes", text: listed, peers: pair + ",10.0.1.3"},
 		{name: "a witness", text: group, peers: pair + ",10.0.1.3:witness"},

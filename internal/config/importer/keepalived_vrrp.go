@@ -14,6 +14,8 @@ type instance struct {
 	link     string
 	priority int
 	delay    int // until it takes the addresses back; -1: never
+
+	elsewhere []vip // its addresses on other interfaces than link, except those with no_track
 }
 
 // instanceWords are what needs no code.
@@ -70,9 +72,12 @@ func (k *keepalived) instance(b *block) {
 	if i.state == "MASTER" && i.delay != 0 {
 		k.notes.add(missing, b.at, "nopreempt, preempt_delay", "keepalived ignores them with `state MASTER`, but the new file does as they say: `preempt 1` takes the addresses back at once")
 	}
-	// keepalived tracks the interface of its advertisements, too.
+	// keepalived also tracks the interface of its advertisements, and those of its addresses.
 	if i.link != "" && b.last("dont_track_primary") == nil {
 		k.implyLink(i, b.last("interface").at, i.link)
+	}
+	for _, v := range i.elsewhere {
+		k.implyLink(i, v.at, v.link)
 	}
 }
 
@@ -171,7 +176,7 @@ func (k *keepalived) address(i *instance, s *block) {
 	}
 	k.markTranslated(s.at)
 	if v.link != "" && v.link != i.link && !slices.Contains(s.args(1), "no_track") {
-		k.implyLink(i, s.at, v.link)
+		i.elsewhere = append(i.elsewhere, v)
 	}
 	if slices.Contains(k.to.foreign, prefix.Addr()) {
 		k.notes.mistake(s.pos(0), "%v is in another instance as well: remove it from one", prefix.Addr())
