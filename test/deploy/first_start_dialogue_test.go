@@ -23,43 +23,58 @@ import (
 func TestDialogue(t *testing.T) {
 	tier.NeedProgram(t, "script")
 	tier.NeedProgram(t, "setpriv")
+	const (
+		alone     = `\n\n10.0.1.1\n\n`
+		together  = `10.0.0.12 10.0.0.13\n10.0.0.10\n\n10.0.1.1\n\n`
+		elsewhere = "/run/home/pen"
+	)
 	for _, c := range []struct {
 		name       string
 		nodes      int
 		asRoot     bool
-		elsewhere  bool // the file is not in /etc/pen
+		dir        string // for -F; empty: none
+		other      string // a file of another pen on the machine
 		answers    string
 		servedFrom string
 	}{
-		{"root, standalone", 1, true, false, `\n\n10.0.1.1\n\n`, "10.0.0.11:80"},
-		{"root, cluster", 3, true, false, `10.0.0.12 10.0.0.13\n10.0.0.10\n\n10.0.1.1\n\n`, address},
-		{"root, standalone, elsewhere", 1, true, true, `\n\n10.0.1.1\n\n`, "10.0.0.11:80"},
-		{"root, cluster, elsewhere", 3, true, true, `10.0.0.12 10.0.0.13\n10.0.0.10\n\n10.0.1.1\n\n`, address},
-		{"user, standalone", 1, false, true, `\n8080\n10.0.1.1:80\n\n`, "10.0.0.11:8080"},
-		{"user, cluster", 3, false, true, `10.0.0.12 10.0.0.13\nnone\n8080\n10.0.1.1:80\n\n`, "10.0.0.12:8080"},
+		{"root, standalone", 1, true, "", "", alone, "10.0.0.11:80"},
+		{"root, cluster", 3, true, "", "", together, address},
+		{"root, in a closed directory", 3, true, "/run/closed", "", together, address},
+		{"root, beside a state", 1, true, elsewhere, "/var/lib/pen/state", alone, "10.0.0.11:80"},
+		{"root, beside a file", 3, true, elsewhere, "/etc/pen/pen.conf", together, address},
+		{"user, standalone", 1, false, elsewhere, "", `\n8080\n10.0.1.1:80\n\n`, "10.0.0.11:8080"},
+		{"user, cluster", 3, false, elsewhere, "", `10.0.0.12 10.0.0.13\nnone\n8080\n10.0.1.1:80\n\n`, "10.0.0.12:8080"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newSite(t, c.nodes, "one.conf", readUnit(t, "pen.service"))
 			command, socket := "pen --init", "/run/pen/ctl"
-			if c.elsewhere {
-				command += " -F /run/home/pen/pen.conf"
-				socket = "/run/home/pen/ctl"
+			if c.dir != "" {
+				command += " -F " + c.dir + "/pen.conf"
+			}
+			switch {
+			case c.other != "":
+				socket = c.dir + "/pen.conf.ctl"
+			case !c.asRoot:
+				socket = c.dir + "/ctl"
 			}
 			if c.nodes > 1 {
 				command += " --" + slowTiming
 			}
 			for _, m := range s.nodes {
 				m.installed(4100)
-				m.inside("rm -r /run/systemd; install -d -o pen /run/home")
+				m.inside("rm -r /run/systemd; install -d -o pen /run/home; install -d -m 700 /run/closed")
 				t.Cleanup(func() { m.killDaemon(socket) })
 			}
 			a := s.nodes[0]
+			if c.other != "" {
+				a.inside("install -D /dev/null " + c.other)
+			}
 			out := a.inside(as(c.asRoot, fmt.Sprintf("printf '%s' | script -qec '%s' /dev/null", c.answers, command)))
 			lines := regexp.MustCompile(`(?m)^  (.*?)\r?$`).FindAllStringSubmatch(out, -1)
 			if len(lines) != c.nodes+2 {
 				t.Fatalf("want a start for each node, apply and a query, got\n%s", out)
 			}
-			if usual := regexp.MustCompile(`/run/pen|/var/lib/pen`); c.elsewhere && usual.MatchString(out) {
+			if usual := regexp.MustCompile(`/run/pen|/var/lib/pen`); c.dir == elsewhere && usual.MatchString(out) {
 				t.Errorf("the commands would reach the machine's usual pen:\n%s", out)
 			}
 			a.inside(as(c.asRoot, lines[0][1]))
@@ -76,7 +91,7 @@ func TestDialogue(t *testing.T) {
 				a.until("", func() (string, error) { return a.Run(t.Context(), append(a.door(), as(c.asRoot, line[1]))...) })
 			}
 			s.answers(c.servedFrom, "web")
-			if !c.elsewhere { // pen has given up root, and may not read site.conf
+			if c.dir == "" { // pen has given up root, and may not read site.conf
 				const diff, hint = "script -qec 'penctl diff' /dev/null", "penctl apply /etc/pen/site.conf check"
 				before := a.inside(diff)
 				after := a.inside("echo timeout 7 >>/etc/pen/site.conf; " + diff)

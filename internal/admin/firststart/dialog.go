@@ -169,7 +169,7 @@ func (d *dialog) offerStoredConfig(ctx context.Context) (bool, error) {
 		switch strings.ToLower(text) {
 		case "y", "yes":
 			if err := checkSiteIsFree(d.file); err != nil {
-				return "", fmt.Errorf("%w, or enter no", err)
+				return "", fmt.Errorf("%w; to go on without it, enter no", err)
 			}
 			return "yes", nil
 		case "n", "no":

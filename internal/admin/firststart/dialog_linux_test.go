@@ -155,22 +155,12 @@ func TestTheEndOfInputNamesTheOptionsForStoredConfig(t *testing.T) {
 	d.leftNothing()
 }
 
-func TestAFileElsewhereIsCheckedAndStartedWithItsOwnDataDir(t *testing.T) {
-	for _, named := range []bool{false, true} {
-		args := []string{"--stored-config", "80", "10.0.1.1"}
-		if named {
-			args = append([]string{"--data-dir", t.TempDir()}, args...)
-		}
-		d := newDesk(t, args...)
-		beside := filepath.Join(filepath.Dir(d.file), "state")
-		d.cfg.Check = func(_ context.Context, line *config.CommandLine) config.Report {
-			if got := settings(line).DataDir; (got == beside) == named {
-				t.Errorf("%v: checked with data_dir %q", args, got)
-			}
-			return nil
-		}
-		if err := Run(t.Context(), d.cfg); err != nil || strings.Contains(d.out.String(), "--data-dir") == named {
-			t.Errorf("%v: got %v after\n%s", args, err, &d.out)
+func TestAStartBesideTheFileKeepsANamedDataDir(t *testing.T) {
+	for named, want := range map[string]string{"": "pen -C /x/ctl --data-dir /x/state -F /x/pen.conf", "/y": "pen -C /x/ctl -F /x/pen.conf"} {
+		var s start
+		s.placeBeside("/x/pen.conf", "", config.Local{DataDir: named})
+		if s.command != want || (s.dataDir == "/x/state") != (named == "") {
+			t.Errorf("data_dir %q: got %+v, want %s", named, s, want)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	if _, err := os.Lstat(file); err == nil {
 		return fmt.Errorf("%s already exists and was not changed: check it with pen --check -F %[1]s, "+
-			"or set up a second pen with --instance NAME or -F FILE", file)
+			"or set up a second pen with --instance NAME, or with -F in another directory", file)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -137,7 +137,8 @@ func checkSiteIsFree(file string) error {
 	}
 	site := filepath.Join(filepath.Dir(file), siteName)
 	if _, err := os.Lstat(site); err == nil {
-		return fmt.Errorf("stored_config needs %s, which already exists: move that file away", site)
+		return fmt.Errorf("stored_config needs %s, which already exists: name another directory with -F, "+
+			"or remove that file if no pen uses it", site)
 	}
 	return nil
 }

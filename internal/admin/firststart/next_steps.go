@@ -77,16 +77,16 @@ func planStart(inst instance.Name, file string, stored bool, l config.Local) sta
 	case err == nil && isUnitsFile:
 		s.command = "systemctl enable --now " + inst.Unit()
 		s.bySystemd = true
-	case isRoot && stored && inst == "" && !isUnitsFile:
-		// The usual socket and data_dir may be those of another pen, whose services `apply` would replace.
-		s.placeBeside(file, l, "-u", unprivilegedUser())
+	case isRoot && !isUnitsFile && isSetUp(inst): // or `apply` and `kill` would reach that pen
+		// A start by root gives the data_dir to pen's user, so its name must be nobody else's.
+		s.placeBeside(file, filepath.Base(file)+".", l, "-u", unprivilegedUser())
 	case isRoot:
 		if stored && inst == "" && len(l.Peers) == 0 && l.DataDir == "" { // instances and clusters have a default
 			options += " --data-dir " + inst.DataDir()
 		}
 		s.command = fmt.Sprintf("mkdir -p %s && pen -u %s %s -F %s", inst.RunDir(), unprivilegedUser(), options, program.CommandLine(file))
 	case stored || inst != "": // a fixed port or state directory would be the same for all instances
-		s.placeBeside(file, l)
+		s.placeBeside(file, "", l)
 		if stored {
 			s.login = "" // as root, pen would refuse to open the control port
 		}
@@ -97,13 +97,21 @@ func planStart(inst instance.Name, file string, stored bool, l config.Local) sta
 	return s
 }
 
+// isSetUp reports whether the instance has a file, a socket or a state on this machine.
+func isSetUp(inst instance.Name) bool {
+	_, noFile := os.Lstat(inst.File(instance.ConfigDir))
+	_, noSocket := os.Lstat(inst.Socket())
+	state, _ := os.ReadDir(inst.DataDir())
+	return noFile == nil || noSocket == nil || len(state) > 0
+}
+
 // placeBeside plans a start with these options, and with the control socket in the directory of the
-// file. The data_dir is there too, unless the settings l name one.
-func (s *start) placeBeside(file string, l config.Local, options ...string) {
-	socket := filepath.Join(filepath.Dir(file), "ctl")
+// file. The data_dir is there too, unless the settings l name one. Both names begin with prefix.
+func (s *start) placeBeside(file, prefix string, l config.Local, options ...string) {
+	socket := filepath.Join(filepath.Dir(file), prefix+"ctl")
 	words := slices.Concat([]string{"pen"}, options, []string{"-C", socket})
 	if l.DataDir == "" {
-		s.dataDir = filepath.Join(filepath.Dir(file), "state")
+		s.dataDir = filepath.Join(filepath.Dir(file), prefix+"state")
 		words = append(words, "--data-dir", s.dataDir)
 	}
 	s.command = program.CommandLine(append(words, "-F", file)...)
