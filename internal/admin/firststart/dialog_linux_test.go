@@ -87,20 +87,14 @@ func TestOnlyAPersonWithoutSystemdIsToldHowToStop(t *testing.T) {
 func TestAnswersForTheSiteAreChecked(t *testing.T) {
 	d := newDesk(t)
 	d.cfg.Check = func(_ context.Context, line *config.CommandLine) config.Report {
-		switch text, _ := os.ReadFile(line.Local.File); {
-		case strings.Contains(string(text), "listen 80\n"):
+		if text, _ := os.ReadFile(line.Local.File); strings.Contains(string(text), "listen 80\n") {
 			return config.Report{{Severity: config.SeverityError, What: "port 80 is taken"}}
-		case strings.Contains(string(text), "listen"):
-			return config.Report{{Severity: config.SeverityWarning, What: "pen cannot read the service's key"}}
 		}
 		return nil
 	}
 	d.cfg.In = strings.NewReader("\n80\n10.0.1.1\n\n" + "\n8080\n\n\n")
 	if err := Run(t.Context(), d.cfg); err != nil {
 		t.Fatal(err, d.out.String())
-	}
-	if strings.Contains(d.out.String(), "cannot read") {
-		t.Errorf("it warns of a file that pen will not read:\n%s", &d.out)
 	}
 	dir := filepath.Dir(d.file)
 	if site, err := os.ReadFile(filepath.Join(dir, siteName)); !strings.Contains(string(site), "listen 8080\n") {

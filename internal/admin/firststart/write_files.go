@@ -25,7 +25,7 @@ type files struct {
 	key   string // as the file names it; empty: none is needed
 	check func(context.Context, *config.CommandLine) config.Report
 
-	// unsplit has the settings of both text and site. If it is not empty, it is checked before
+	// unsplit has the settings of both text and site. If it is not empty, it is checked instead of
 	// text, so that a wrong answer about the service is found while it can be asked again.
 	unsplit string
 
@@ -68,41 +68,17 @@ func (f *files) write(ctx context.Context) (report config.Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	report, err = f.checkDraft(ctx, draft)
-	switch {
-	case err != nil:
-		return nil, err
-	case ctx.Err() != nil:
-		return nil, errInterrupted
-	case !report.OK():
-		return report, nil
-	}
-	return report, f.publish(draft, dir, names)
-}
-
-// checkDraft checks the files in the directory draft. The warnings about unsplit are dropped, since some
-// apply only to a node that reads the services' files itself. `penctl apply` gives the others.
-func (f *files) checkDraft(ctx context.Context, draft string) (config.Report, error) {
-	file := filepath.Join(draft, filepath.Base(f.path))
+	checked := filepath.Join(draft, filepath.Base(f.path))
 	if f.unsplit != "" {
-		unsplit := file + ".unsplit"
-		if err := os.WriteFile(unsplit, []byte(f.unsplit), 0o600); err != nil {
+		checked += ".unsplit"
+		if err := os.WriteFile(checked, []byte(f.unsplit), 0o600); err != nil {
 			return nil, err
 		}
-		if err := os.Chmod(unsplit, 0o644); err != nil { // whatever the umask
+		if err := os.Chmod(checked, 0o644); err != nil { // whatever the umask
 			return nil, err
-		}
-		report, err := f.checkFile(ctx, unsplit)
-		if err != nil || !report.OK() {
-			return slices.DeleteFunc(report, func(r config.Finding) bool { return r.Severity != config.SeverityError }), err
 		}
 	}
-	return f.checkFile(ctx, file)
-}
-
-// checkFile checks a file of the draft, and words the findings as if it were in place.
-func (f *files) checkFile(ctx context.Context, file string) (config.Report, error) {
-	args := []string{"--check", "-F", file}
+	args := []string{"--check", "-F", checked}
 	if f.start.dataDir != "" {
 		args = append(args, "--data-dir", f.start.dataDir)
 	}
@@ -113,20 +89,25 @@ func (f *files) checkFile(ctx context.Context, file string) (config.Report, erro
 	if err != nil {
 		return nil, err
 	}
-	inPlace := strings.NewReplacer(file, f.path, filepath.Dir(file), filepath.Dir(f.path))
-	report := f.check(ctx, line)
+	report = f.check(ctx, line)
 	for i := range report {
 		r := &report[i]
-		r.File = inPlace.Replace(r.File)
-		r.What = inPlace.Replace(r.What)
-		if !report.OK() {
+		r.What = strings.ReplaceAll(r.What, checked, f.path)
+		r.File, r.What = strings.ReplaceAll(r.File, draft, dir), strings.ReplaceAll(r.What, draft, dir)
+		if !report.OK() || f.unsplit != "" {
 			// The checked file will not exist, so the finding names no place in it.
 			r.File = ""
 			r.Line = 0
 			r.Column = 0
 		}
 	}
-	return report, nil
+	switch {
+	case ctx.Err() != nil:
+		return nil, errInterrupted
+	case !report.OK():
+		return report, nil
+	}
+	return report, f.publish(draft, dir, names)
 }
 
 // makeDir creates a directory that the service's user can read, whatever the umask.
