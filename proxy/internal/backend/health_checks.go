@@ -190,7 +190,7 @@ func (v *Server) recordVerdict(r health.Result, now state.Time) bool {
 		}
 		v.down.Store(&down)
 	case !r.Down && old != nil:
-		v.endDown()
+		v.down.Store(nil)
 	}
 	return true
 }
@@ -310,18 +310,12 @@ func (v *Server) downNow() state.Down {
 	return state.Down{}
 }
 
-// endDown makes v count as up, and returns its former down state, if any.
-func (v *Server) endDown() *state.Down {
-	v.downFromFirst.Store(false)
-	return v.down.Swap(nil)
-}
-
 // clearDown clears v's down state when its checks are removed, and reports whether it was down.
 func (v *Server) clearDown() bool {
 	n := &v.sync
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	d := v.endDown()
+	d := v.down.Swap(nil)
 	if d != nil {
 		n.cleared = d.Since
 	}
@@ -366,7 +360,7 @@ func (v *Server) updateDown(d state.Down, marked viewContext) (outdated bool) {
 		v.sync.resent = v.sync.resent || outdated
 		return outdated
 	case d.Since == 0:
-		v.endDown()
+		v.down.Store(nil)
 	default:
 		v.down.Store(&d)
 	}

@@ -27,11 +27,6 @@ type firstCheck struct {
 
 func (v *Server) isUnchecked() bool { return v.firstCheck.Load() != nil }
 
-// awaitsFirstPass reports whether v has passed no check since it was added or made ready.
-func (v *Server) awaitsFirstPass() bool {
-	return v.isUnchecked() || (v.downFromFirst.Load() && v.down.Load() != nil)
-}
-
 // isUncheckedForAll reports whether v awaits its first check, and the wait applies even to its own
 // clients. A server that returns from the state drain keeps its own clients.
 func (v *Server) isUncheckedForAll() bool {
@@ -78,7 +73,6 @@ func (s *Service) noteFirstCheck(v *Server, r health.Result) {
 	if first == nil || r.Began.Before(first.after) || (r.Err != nil && v.down.Load() == nil) {
 		return
 	}
-	v.downFromFirst.Store(v.down.Load() != nil)
 	if v.firstCheck.CompareAndSwap(first, nil) {
 		s.serveQueue(maxQueueScan)
 	}

@@ -69,9 +69,8 @@ type Server struct {
 	watched  atomic.Bool                // this node checks the server, and the results count
 	answer   atomic.Int32               // result of this node's last check: notAsked, answered or noAnswer
 
-	firstCheck    atomic.Pointer[firstCheck] // the first check that the server awaits; nil: none
-	downFromFirst atomic.Bool                // the server has been down ever since that check
-	role          roleEvidence
+	firstCheck atomic.Pointer[firstCheck] // the first check that the server awaits; nil: none
+	role       roleEvidence
 
 	certificate atomic.Pointer[health.Validity] // from the last TLS handshake of a check; nil or zero: none
 
