@@ -2,18 +2,8 @@ package config
 
 import "pen/state"
 
-func bodyMaxKeyword() Keyword {
-	k := parsedKeyword(state.OptBodyMax, true, "answer with 413 if a request's body is larger; in bytes, or with K, M or G",
-		func(text string) error { _, err := state.ParseByteSize(text); return err }, Arg{Name: "SIZE", Type: TypeText})
-	setOps := k.ops
-	k.ops = func(s *Statement, e *environment) ([]state.Op, error) {
-		if s.No && !e.draft.service(s.Service).hasBodyMax { // it would change nothing, and yet need a state level
-			return nil, nil
-		}
-		return setOps(s, e)
-	}
-	return k
-}
+var bodyMaxKeyword = parsedKeyword(state.OptBodyMax, true, "answer with 413 if a request's body is larger; in bytes, or with K, M or G",
+	func(text string) error { _, err := state.ParseByteSize(text); return err }, Arg{Name: "SIZE", Type: TypeText})
 
 // largerBodyMax warns of a route's target that raises or removes body_max in vain, because the limit of
 // the listening service s still applies.

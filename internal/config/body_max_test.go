@@ -1,11 +1,8 @@
 package config
 
 import (
-	"slices"
 	"strings"
 	"testing"
-
-	"pen/state"
 )
 
 func TestBodyMaxFindings(t *testing.T) {
@@ -32,14 +29,5 @@ func TestBodyMaxNeedsASize(t *testing.T) {
 		if _, err := ParseReader("test", strings.NewReader(line+"\n")); err == nil || !strings.Contains(err.Error(), "is not a size") {
 			t.Errorf("%s: got %v, want an error about the size", line, err)
 		}
-	}
-}
-
-func TestOnlyALimitNeedsLevel10(t *testing.T) {
-	for lines, want := range map[string]int{"no body_max": 0, "body_max 1M": 1, "body_max 1M\nno body_max": 2} {
-		needing := slices.DeleteFunc(plan(t, read(t, lines)).Ops, func(o state.Op) bool {
-			return state.RequiredLevel([]state.Op{o}) < 10
-		})
-		equal(t, lines, len(needing), want)
 	}
 }
