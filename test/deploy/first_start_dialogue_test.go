@@ -41,6 +41,7 @@ func TestDialogue(t *testing.T) {
 		{"root, cluster", 3, true, "", "", together, address},
 		{"root, in a closed directory", 3, true, "/run/closed", "", together, address},
 		{"root, beside a state", 1, true, elsewhere, "/var/lib/pen/state", alone, "10.0.0.11:80"},
+		{"root, after a trial", 1, true, "", "/var/lib/pen/trial", alone, "10.0.0.11:80"},
 		{"root, beside a file", 3, true, elsewhere, "/etc/pen/pen.conf", together, address},
 		{"user, standalone", 1, false, elsewhere, "", `\n8080\n10.0.1.1:80\n\n`, "10.0.0.11:8080"},
 		{"user, cluster", 3, false, elsewhere, "", `10.0.0.12 10.0.0.13\nnone\n8080\n10.0.1.1:80\n\n`, "10.0.0.12:8080"},
@@ -52,10 +53,10 @@ func TestDialogue(t *testing.T) {
 				command += " -F " + c.dir + "/pen.conf"
 			}
 			switch {
-			case c.other != "":
-				socket = c.dir + "/pen.conf.ctl"
 			case !c.asRoot:
 				socket = c.dir + "/ctl"
+			case c.dir == elsewhere:
+				socket = c.dir + "/pen.conf.ctl"
 			}
 			if c.nodes > 1 {
 				command += " --" + slowTiming
@@ -76,6 +77,9 @@ func TestDialogue(t *testing.T) {
 			}
 			if usual := regexp.MustCompile(`/run/pen|/var/lib/pen`); c.dir == elsewhere && usual.MatchString(out) {
 				t.Errorf("the commands would reach the machine's usual pen:\n%s", out)
+			}
+			if want := c.dir == "" && c.other != ""; strings.Contains(out, "state of an earlier pen") != want {
+				t.Errorf("want a warning of the old state: %t, got\n%s", want, out)
 			}
 			a.inside(as(c.asRoot, lines[0][1]))
 			for i, m := range s.nodes[1:] {

@@ -19,6 +19,10 @@ const serviceUser = "pen"
 
 // printNextSteps prints what to type now: here, and for the other nodes.
 func (d *dialog) printNextSteps(f *files, peers []config.Peer) {
+	if d.lines != nil && f.start.oldState != "" {
+		fmt.Fprintf(d.out, "\nwarning: %s has the state of an earlier pen, whose services can stay in force.\n", f.start.oldState)
+		fmt.Fprintln(d.out, "If you no longer need that pen, stop it and empty that directory first.")
+	}
 	fmt.Fprintf(d.out, "\nWritten: %s. Start pen:\n\n  %s\n", textfmt.And(f.made), f.start.command)
 	dir, names := filepath.Dir(f.path), []string{filepath.Base(f.path), f.key}
 	if filepath.IsAbs(f.key) {
@@ -58,6 +62,7 @@ type start struct {
 	login   string // what precedes the host in ssh's destination
 	dataDir string // the data_dir beside the file, if command names one
 
+	oldState  string // the instance's usual data_dir, if this start may use it and it is not empty
 	bySystemd bool
 }
 
@@ -77,10 +82,12 @@ func planStart(inst instance.Name, file string, stored bool, l config.Local) sta
 	case err == nil && isUnitsFile:
 		s.command = "systemctl enable --now " + inst.Unit()
 		s.bySystemd = true
+		s.oldState = oldState(inst)
 	case isRoot && !isUnitsFile && isSetUp(inst): // or `apply` and `kill` would reach that pen
 		// A start by root gives the data_dir to pen's user, so its name must be nobody else's.
 		s.placeBeside(file, filepath.Base(file)+".", l, "-u", unprivilegedUser())
 	case isRoot:
+		s.oldState = oldState(inst)
 		if stored && inst == "" && len(l.Peers) == 0 && l.DataDir == "" { // instances and clusters have a default
 			options += " --data-dir " + inst.DataDir()
 		}
@@ -101,8 +108,15 @@ func planStart(inst instance.Name, file string, stored bool, l config.Local) sta
 func isSetUp(inst instance.Name) bool {
 	_, noFile := os.Lstat(inst.File(instance.ConfigDir))
 	_, noSocket := os.Lstat(inst.Socket())
-	state, _ := os.ReadDir(inst.DataDir())
-	return noFile == nil || noSocket == nil || len(state) > 0
+	return noFile == nil || noSocket == nil || oldState(inst) != ""
+}
+
+// oldState returns the instance's usual data_dir if there is anything in it, and otherwise "".
+func oldState(inst instance.Name) string {
+	if entries, _ := os.ReadDir(inst.DataDir()); len(entries) == 0 {
+		return ""
+	}
+	return inst.DataDir()
 }
 
 // placeBeside plans a start with these options, and with the control socket in the directory of the
