@@ -158,3 +158,12 @@ func TestAStartBesideTheFileKeepsANamedDataDir(t *testing.T) {
 		}
 	}
 }
+
+func TestFilesAreWrittenIntoADirectoryWithASpace(t *testing.T) {
+	f := files{path: filepath.Join(t.TempDir(), "a b", "pen.conf"), text: "stored_config\n"}
+	f.check = func(context.Context, *config.CommandLine) config.Report { return nil }
+	f.start.placeBeside(f.path, "", config.Local{})
+	if _, err := f.write(t.Context()); err != nil || len(f.made) != 1 {
+		t.Errorf("got %v, %v", f.made, err)
+	}
+}

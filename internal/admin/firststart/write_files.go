@@ -79,7 +79,8 @@ func (f *files) write(ctx context.Context) (report config.Report, err error) {
 		}
 	}
 	args := []string{"--check", "-F", checked}
-	if f.start.dataDir != "" {
+	// No setting can have a space. The files are still of use, with a data_dir elsewhere.
+	if f.start.dataDir != "" && !strings.Contains(f.start.dataDir, " ") {
 		args = append(args, "--data-dir", f.start.dataDir)
 	}
 	if f.instance != "" {
