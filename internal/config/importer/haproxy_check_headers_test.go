@@ -20,6 +20,8 @@ func TestHeadersOfChecks(t *testing.T) {
 		{"login", send + "hdr Authorization y", lost},
 		{"key", send + "hdr X-Api-Key y", lost},
 		{"token", send + "hdr X_Health_Token y", lost},
+		{"session", send + "hdr X-Session y", lost},
+		{"a mangled line break", `option httpchk GET /up HTTP/1.1rnHost:a.org`, []string{"health_host a.org\n"}},
 		{"cookie", old + `Cookie:\ s=1`, lost},
 		{"upgrade", send + "hdr Connection upgrade hdr Upgrade websocket", lost},
 		{"keep-alive", send + "hdr Connection keep-alive", lost},

@@ -35,6 +35,8 @@ func TestAPairWithTwoNetworksTracksItsLinks(t *testing.T) {
 		{name: "two other nodes", text: listed + "unicast_src_ip 10.0.1.1; unicast_peer {; 10.0.1.2; 10.0.1.3; }; "},
 		{name: "this node twice", text: listed + "unicast_src_ip 10.0.1.1; unicast_peer {; 10.0.1.1; 10.0.1.2; }; ", links: "eth0 eth1"},
 		{name: "nodes on each network", text: unicastGroup, links: "eth1 eth0", asksForPeers: true},
+		{name: "nodes on each network, and --peers", text: unicastGroup, peers: pair, links: "eth1 eth0"},
+		{name: "three nodes in one instance", text: strings.Replace(unicastGroup, "10.0.1.2", "10.0.1.2; 10.0.1.3", 1), asksForPeers: true},
 		{name: "an address's interface", text: both, peers: pair, links: "eth1 eth0"},
 		{name: "no_track", text: inner + "virtual_ipaddress {; 10.0.0.10/24 dev eth0 no_track; }; ", peers: pair, links: "eth1"},
 		{name: "three nodes", text: listed, peers: pair + ",10.0.1.3"},
@@ -44,6 +46,7 @@ func TestAPairWithTwoNetworksTracksItsLinks(t *testing.T) {
 		{name: "dont_track_primary", text: both + "dont_track_primary; ", peers: pair, links: "eth0"},
 		{name: "a weight", text: listed + weighted, peers: pair, serves: true, leftOpen: true},
 		{name: "a link's weight", text: both + "track_interface {; eth0 weight -20; }; ", peers: pair, leftOpen: true},
+		{name: "the own link's weight", text: both + "track_interface {; eth0; eth1 weight -20; }; ", peers: pair, links: "eth0 eth1"},
 		{name: "a weight and three nodes", text: listed + weighted, peers: pair + ",10.0.1.3", serves: true},
 		{name: "a weight beside a check without one", text: listed + strict + weighted, peers: pair, links: "eth0 eth1"},
 	} {

@@ -163,10 +163,11 @@ func weightOf(entry, definition *block) (weight int, reverse bool) {
 	return weight, reverse
 }
 
-// hasOwnWeight reports whether the entry itself gives a weight.
+// hasOwnWeight reports whether the entry itself gives a weight. keepalived ignores that of an instance's
+// own interface.
 func (t tracked) hasOwnWeight() bool {
 	weight, _ := weightOf(t.block, t.block)
-	return weight != 0
+	return weight != 0 && (t.of == nil || t.arg(0) != t.of.link)
 }
 
 // trackWords returns what follows `track`, or nil if no line is written.
