@@ -57,12 +57,14 @@ func (k *keepalived) adviseOnLinks() {
 		return
 	}
 	for _, l := range k.to.tracks {
-		if l.words[0] == "track" && l.words[1] == "link" {
+		if l.tracksLink() {
 			k.notes.add(needless, l.at, l.words[2], "a pair's holder that loses the interface of `peers` can keep the addresses: "+
 				pairRemedies+"; failing that, keep `track link` for that interface, but "+directCable)
 		}
 	}
 }
+
+func (l line) tracksLink() bool { return l.words[0] == "track" && l.words[1] == "link" }
 
 // mayBePair reports whether fewer than three nodes are named. A witness counts.
 func (s *setup) mayBePair() bool {

@@ -85,3 +85,17 @@ func TestAReversedLinkOfAnAddressIsADanger(t *testing.T) {
 		t.Errorf("got\n%s", notes)
 	}
 }
+
+func TestAScriptsRiseIsReportedForTrackedLinks(t *testing.T) {
+	const text = "vrrp_script s {; script /bin/s; interval 10; rise RISE; }; " +
+		"vrrp_instance a {; interface eth0; virtual_ipaddress {; 10.0.0.10/24; 10.0.1.10/24 dev LINK; }; track_script {; s; }; }"
+	for _, c := range []struct {
+		rise, link string
+		want       bool
+	}{{"3", "eth1", true}, {"1", "eth1", false}, {"3", "eth0", false}} {
+		_, notes := imported(t, Options{}, "10.0.0.1,10.0.0.2", strings.NewReplacer("RISE", c.rise, "LINK", c.link).Replace(text))
+		if strings.Contains(notes, "after its carrier returns") != c.want || strings.Contains(notes, "up to 30 s") != c.want {
+			t.Errorf("%+v: got\n%s", c, notes)
+		}
+	}
+}

@@ -265,6 +265,10 @@ func (k *keepalived) trackPace() {
 	if p.rise > 1 {
 		k.notes.add(missing, at, "rise", fmt.Sprintf("`track_rise` also applies at the start, where a node now waits %.4g s before it can take the addresses", (p.rise-1)*p.interval))
 	}
+	if p.rise > 1 && slices.ContainsFunc(k.to.tracks, line.tracksLink) {
+		k.notes.add(missing, at, "rise", fmt.Sprintf("`track_rise` applies to `track link` too, so a node waits up to %.4g s after its carrier returns: "+
+			"write `track_rise 1` if a switch's restart must cost less", p.rise*p.interval))
+	}
 	say := func(word string, value float64) {
 		k.to.tracks = append(k.to.tracks, line{at, []string{word, strconv.FormatFloat(value, 'f', -1, 64)}})
 	}
