@@ -98,7 +98,7 @@ func TestAbuse(t *testing.T) {
 	s := begin(t)
 	w, err := s.Watch(clients)
 	must(t, err)
-	time.Sleep(1500 * time.Millisecond)
+	introduceClients(t, w)
 	holder := s.holder(t)
 	before, err := s.Pen(holder).RSS()
 	must(t, err)

@@ -193,7 +193,7 @@ func TestMeddling(t *testing.T) {
 	s := begin(t)
 	w, err := s.Watch(clients)
 	must(t, err)
-	time.Sleep(1500 * time.Millisecond) // every client comes, and is remembered
+	introduceClients(t, w)
 	for _, m := range meddlings {
 		if !t.Run(m.name, func(t *testing.T) { m.befall(t, s, w) }) {
 			t.Fatalf("not going on after %q", m.name)

@@ -58,7 +58,7 @@ func TestClockIsSet(t *testing.T) {
 	s.ask(t, holder, "server", "2", "blacklist", "3600")
 	w, err := s.Watch(clients)
 	must(t, err)
-	time.Sleep(1500 * time.Millisecond) // every client comes, and is remembered
+	introduceClients(t, w)
 	fresh := clients
 	visit := func() (server string) { // of a client that nobody knows
 		t.Helper()

@@ -72,8 +72,8 @@ func TestPair(t *testing.T) {
 	s := pair(t)
 	w, err := s.Watch(clients)
 	must(t, err)
-	time.Sleep(1500 * time.Millisecond) // every client comes, and is remembered
-	var cut *lab.Node                   // off the network
+	introduceClients(t, w)
+	var cut *lab.Node // off the network
 	for _, f := range []struct {
 		name  string
 		do    func(t *testing.T, holder, other *lab.Node)

@@ -178,7 +178,7 @@ func TestFaults(t *testing.T) {
 	s := begin(t)
 	w, err := s.Watch(clients)
 	must(t, err)
-	time.Sleep(1500 * time.Millisecond) // every client comes, and is remembered
+	introduceClients(t, w)
 	for range pick(1, *faultRounds) {
 		if long {
 			rand.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })

@@ -27,7 +27,7 @@ func TestRollingRestart(t *testing.T) {
 	s := begin(t)
 	w, err := s.Watch(clients)
 	must(t, err)
-	time.Sleep(1500 * time.Millisecond)
+	introduceClients(t, w)
 	ctx, stop := context.WithCancel(t.Context())
 	load := s.Load(ctx, 4)
 	t.Cleanup(func() { stop(); load.Wait() })

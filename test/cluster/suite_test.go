@@ -146,3 +146,11 @@ func (s *suite) restart(t testing.TB) {
 		}
 	}
 }
+
+// introduceClients returns when every client of w has been answered, and the standbys have had time to
+// learn its server. A report counts only clients that were answered before its start.
+func introduceClients(t testing.TB, w *lab.Watch) {
+	t.Helper()
+	must(t, w.Round())
+	time.Sleep(500 * time.Millisecond)
+}
