@@ -59,7 +59,8 @@ func (m *machine) boot() {
 	const lean = "mitigations=off highres=off tsc=reliable cryptomgr.notests modules_load=virtio_net,virtio_rng " +
 		"systemd.mask=systemd-udev-trigger.service systemd.mask=getty.target systemd.mask=timers.target"
 	options := "console=ttyS0 quiet panic=-1 net.ifnames=0 " + lean + " " + m.options
-	cmd := exec.Command("qemu-system-x86_64", "-accel", "kvm", "-accel", "tcg", "-m", "1G",
+	// Not KVM: inside a virtual machine, it can accept a guest that then never boots.
+	cmd := exec.Command("qemu-system-x86_64", "-accel", "tcg", "-m", "1G",
 		"-nodefaults", "-no-reboot", "-display", "none", "-serial", "stdio", "-device", "virtio-rng-pci",
 		"-kernel", filepath.Join(*image, "kernel"), "-initrd", filepath.Join(*image, "initrd"), "-append", options,
 		"-drive", "file=disk,format=raw,if=virtio",
