@@ -20,6 +20,7 @@ import (
 
 	"pen/internal/base/wait"
 	"pen/test/lab"
+	"pen/test/poll"
 )
 
 const (
@@ -62,12 +63,19 @@ func (v *server) restart() {
 	s := v.site
 	v.web.Close()
 	var listener net.Listener
-	s.must(v.host.Do(func() (err error) {
+	listen := func() (err error) {
 		config := net.ListenConfig{KeepAlive: -1}
 		config.SetMultipathTCP(false)
 		listener, err = config.Listen(s.t.Context(), "tcp4", ":8080")
 		return err
-	}))
+	}
+	// A program that any site is starting holds a copy of the closed listener until its exec.
+	var err error
+	poll.Holds(patience, func() bool {
+		err = v.host.Do(listen)
+		return !errors.Is(err, syscall.EADDRINUSE)
+	})
+	s.must(err)
 	web := &http.Server{Handler: v}
 	v.web = web
 	s.background.Go(func() { web.Serve(listener) })
