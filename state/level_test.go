@@ -192,7 +192,7 @@ func TestSetClients(t *testing.T) {
 // TestEveryOptionHasItsLevel: the levels that were released are closed, so an option that is added
 // later can not pass for one that their nodes know.
 func TestEveryOptionHasItsLevel(t *testing.T) {
-	lastOf := []Option{1: OptDrainTimeout, 2: OptTarpitList, 3: OptACMEDir, 4: OptSurvive, 5: OptWeightedRoundRobin, 6: OptHealthFastInterval, 7: OptTLSCRLFile, 8: OptTLSCRLFile, 9: OptHTTPLogFields}
+	lastOf := []Option{1: OptDrainTimeout, 2: OptTarpitList, 3: OptACMEDir, 4: OptSurvive, 5: OptWeightedRoundRobin, 6: OptHealthFastInterval, 7: OptTLSCRLFile, 8: OptTLSCRLFile, 9: OptHTTPLogFields, 10: OptErrorPage504}
 	for _, o := range Options() {
 		want := Level(1)
 		for int(want) < len(lastOf) && o > lastOf[want] {

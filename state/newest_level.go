@@ -1,4 +1,4 @@
 package state
 
 // NewestLevel is the newest level that this program knows.
-const NewestLevel Level = 10
+const NewestLevel Level = 11
