@@ -79,6 +79,9 @@ func (p *place) storeRevisions(n *lab.Node, level int) {
 		services += withPasswords
 		rig.WriteFile(p.t, n.Dir, "users", users)
 	}
+	if level > 9 {
+		services += withGatewayPages
+	}
 	p.reloadWith(services, true)
 	rig.WriteFile(p.t, n.Dir, "site.pem", certificate(p.t))
 	rig.WriteFile(p.t, n.Dir, "sorry.html", "sorry\n")
