@@ -51,15 +51,15 @@ func (x *httpExchange) isProxied() bool { return x.plan.naming != peerUntrusted 
 // assumeClient sets the client address of c, which has no server, to the client that its request names.
 // Between two requests the address is the peer's. The port always stays the peer's.
 func (l *loop) assumeClient(c *conn, h *httpState) {
-	client, d := h.Client(), &c.half[clientSide]
+	client, clientHalf := h.Client(), &c.half[clientSide]
 	if client == c.client {
 		return
 	}
 	// The peer's address is saved in l.peers, because a tunnel drops its httpState.
-	if !d.is(hasPeer) {
+	if !clientHalf.is(hasPeer) {
 		l.peers = append(l.peers,
 			make([]netip.Addr, max(0, int(c.index)+1-len(l.peers)))...)
-		l.peers[c.index], d.flags = c.client, d.flags|hasPeer
+		l.peers[c.index], clientHalf.flags = c.client, clientHalf.flags|hasPeer
 	}
 	c.client, h.from.addr, h.addrs.Client = client, client, netip.AddrPortFrom(client, h.addrs.Client.Port())
 }

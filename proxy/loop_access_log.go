@@ -105,15 +105,15 @@ func (c *conn) connectCause() Cause {
 // relayCause returns why a connection ends that is past its connect, judging by which side has failed,
 // or else by which closed first.
 func (c *conn) relayCause() Cause {
-	d, u := &c.half[clientSide], &c.half[serverSide]
+	clientHalf, serverHalf := &c.half[clientSide], &c.half[serverSide]
 	switch {
 	case c.server == nil:
 		return causeOfSelection(&c.selection)
-	case u.flags&(readFailed|writeFailed) != 0:
+	case serverHalf.flags&(readFailed|writeFailed) != 0:
 		return ServerReset
-	case d.flags&(readFailed|writeFailed) != 0:
+	case clientHalf.flags&(readFailed|writeFailed) != 0:
 		return ClientReset
-	case u.is(endForwarded), u.is(readEnded) && !d.is(readEnded):
+	case serverHalf.is(endForwarded), serverHalf.is(readEnded) && !clientHalf.is(readEnded):
 		return ServerClosed
 	}
 	return ClientClosed

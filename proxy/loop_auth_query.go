@@ -99,36 +99,36 @@ func (l *loop) startQuery(c *conn, w *authWait) {
 
 // serveQuery sends a query to its server and reads the answer. It takes the place of relay.
 func (l *loop) serveQuery(q *conn) {
-	h, d, u := l.http.at(q.index), &q.half[clientSide], &q.half[serverSide]
+	h, clientHalf, serverHalf := l.http.at(q.index), &q.half[clientSide], &q.half[serverSide]
 	w := h.decides
 	answer := &w.query.answer
 	if h.responseDue == 0 {
 		h.responseDue = l.tick + ticks(answerTimeout(q.frontend.settings.Load()))
 		l.resetTimer(q)
 	}
-	if d.pending != nil {
-		l.flush(q, d, u)
+	if clientHalf.pending != nil {
+		l.flush(q, clientHalf, serverHalf)
 	}
-	for surplus := false; !surplus && u.flags&(readable|readEnded) == readable; {
-		data := l.readOnce(q, u, d, l.buf)
+	for surplus := false; !surplus && serverHalf.flags&(readable|readEnded) == readable; {
+		data := l.readOnce(q, serverHalf, clientHalf, l.buf)
 		if len(data) == 0 {
 			break
 		}
-		d.flags |= written
+		clientHalf.flags |= written
 		surplus = answer.Done()
 		if err := answer.Read(h.FromServer(h.Screen(data))); err != nil {
 			l.failQuery(q, err)
 			return
 		}
 		if h.SentLeftovers() {
-			u.flags |= readEnded | readFailed
+			serverHalf.flags |= readEnded | readFailed
 		}
 		if !answer.Done() {
-			u.awaitRest()
+			serverHalf.awaitRest()
 		}
 	}
 	switch {
-	case !answer.Done() && !u.is(readEnded):
+	case !answer.Done() && !serverHalf.is(readEnded):
 	case h.repeat != nil && !h.Answered():
 		l.repeatRequest(q, h)
 	default:

@@ -92,10 +92,10 @@ func bufferFor(roundTrip time.Duration) int64 { return int64(2 * assuredRate * r
 // limitUnsent limits the unsent data in a server's socket; TCP clients' sockets inherit the same limit
 // from their listener. The system call is worthwhile only for a connection that sends a lot to its
 // server.
-func (l *loop) limitUnsent(u *half) {
-	if !u.is(unsentLimited | unsentTight) {
-		u.flags |= unsentLimited
-		sock.SetMaxUnsent(u.fd, l.engine.buffers.maxUnsent())
+func (l *loop) limitUnsent(serverHalf *half) {
+	if !serverHalf.is(unsentLimited | unsentTight) {
+		serverHalf.flags |= unsentLimited
+		sock.SetMaxUnsent(serverHalf.fd, l.engine.buffers.maxUnsent())
 	}
 }
 

@@ -72,21 +72,22 @@ func (c *conn) stats() ConnStats {
 
 // countTraffic adds the bytes relayed since the last call to the counters of c's server and client.
 func (l *loop) countTraffic(c *conn) {
-	d, u := &c.half[clientSide], &c.half[serverSide]
-	unsent := uint32(u.pending.size())
-	if !c.isPastConnect() || c.server == nil || (d.read == 0 && u.read == 0 && unsent == u.pendingAtCount) {
+	clientHalf, serverHalf := &c.half[clientSide], &c.half[serverSide]
+	unsent := uint32(serverHalf.pending.size())
+	if !c.isPastConnect() || c.server == nil ||
+		(clientHalf.read == 0 && serverHalf.read == 0 && unsent == serverHalf.pendingAtCount) {
 		// Before the connect nothing is counted, so that early data counts for the server that gets it.
 		return
 	}
-	c.server.CountTraffic(d.read, u.read)
+	c.server.CountTraffic(clientHalf.read, serverHalf.read)
 	// Sent to the client: what was read from the server, less what is still buffered.
-	sent := u.read + uint64(u.pendingAtCount) - uint64(unsent)
-	if !d.is(isIdler) {
-		c.frontend.backend.CountTraffic(&c.selection, c.client, sent, d.read)
+	sent := serverHalf.read + uint64(serverHalf.pendingAtCount) - uint64(unsent)
+	if !clientHalf.is(isIdler) {
+		c.frontend.backend.CountTraffic(&c.selection, c.client, sent, clientHalf.read)
 	}
 	if a := l.accessInfos.at(c.index); a != nil {
 		a.sent += sent
-		a.received += d.read
+		a.received += clientHalf.read
 	}
-	d.read, u.read, u.pendingAtCount = 0, 0, unsent
+	clientHalf.read, serverHalf.read, serverHalf.pendingAtCount = 0, 0, unsent
 }

@@ -25,48 +25,48 @@ func (c *conn) reachesServer() bool {
 // kernel. c may be in any phase. In phaseOpen and phaseClosing, the client still gets what the server
 // has answered.
 func (l *loop) cutServer(c *conn, why Cause) {
-	d, u := &c.half[clientSide], &c.half[serverSide]
-	if (c.phase != phaseOpen && c.phase != phaseClosing) || d.is(isIdler) {
-		if u.fd >= 0 && c.phase != phaseFlow {
-			sock.ResetOnClose(u.fd)
+	clientHalf, serverHalf := &c.half[clientSide], &c.half[serverSide]
+	if (c.phase != phaseOpen && c.phase != phaseClosing) || clientHalf.is(isIdler) {
+		if serverHalf.fd >= 0 && c.phase != phaseFlow {
+			sock.ResetOnClose(serverHalf.fd)
 		}
 		l.flushAndClose(c, why)
 		return
 	}
-	if u.fd < 0 {
+	if serverHalf.fd < 0 {
 		return // the server's socket is closed already
 	}
-	if why == ServerUnreachable && c.phase == phaseOpen && d.is(speaksHTTP) {
+	if why == ServerUnreachable && c.phase == phaseOpen && clientHalf.is(speaksHTTP) {
 		if h := l.http.at(c.index); h.reused && !h.Answered() {
 			l.leaveDeadServer(c, h)
 			return
 		}
 	}
 	l.setCause(c, why)
-	if d.is(isCandidate) {
+	if clientHalf.is(isCandidate) {
 		l.dropCandidate(c)
 	}
-	between := d.flags&(speaksHTTP|isStream) == speaksHTTP && l.isBetweenRequests(c)
+	between := clientHalf.flags&(speaksHTTP|isStream) == speaksHTTP && l.isBetweenRequests(c)
 	if between {
-		u.flags |= readEnded
-		u.sendCloseNotify()
+		serverHalf.flags |= readEnded
+		serverHalf.sendCloseNotify()
 	} else {
 		l.keepLastAnswers(c)
-		sock.ResetOnClose(u.fd)
+		sock.ResetOnClose(serverHalf.fd)
 	}
 	l.closeServerHalf(c)
-	u.flags = u.flags&^(writable|useSplice|speaksHTTP2) | noSplice
-	if d.pending != nil {
-		l.dropPending(d)
+	serverHalf.flags = serverHalf.flags&^(writable|useSplice|speaksHTTP2) | noSplice
+	if clientHalf.pending != nil {
+		l.dropPending(clientHalf)
 	}
 	switch {
-	case d.is(isStream):
+	case clientHalf.is(isStream):
 		l.relay(c) // ends the HTTP/2 stream as if its server had failed
 		return
-	case between || d.is(readEnded):
-		d.flags |= readEnded
+	case between || clientHalf.is(readEnded):
+		clientHalf.flags |= readEnded
 	default:
-		d.flags |= readEnded | readFailed
+		clientHalf.flags |= readEnded | readFailed
 	}
 	l.closeWhenFlushed(c)
 }
@@ -75,15 +75,15 @@ func (l *loop) cutServer(c *conn, why Cause) {
 // keep it reading, it stops after what the socket held plus one buffer. The extra buffer covers records
 // that package tls has read ahead. HTTP/2 needs no such limit, since it bounds its input itself.
 func (l *loop) keepLastAnswers(c *conn) {
-	u := &c.half[serverSide]
-	if u.is(readEnded) {
+	serverHalf := &c.half[serverSide]
+	if serverHalf.is(readEnded) {
 		return
 	}
-	u.flags |= readable | readUntilEAGAIN
-	held, _ := sock.Buffered(u.fd)
+	serverHalf.flags |= readable | readUntilEAGAIN
+	held, _ := sock.Buffered(serverHalf.fd)
 	var last lastAnswers
-	for len(last.data) <= held+bufferSize || u.is(speaksHTTP2) {
-		n, _ := l.recv(c, u, l.buf)
+	for len(last.data) <= held+bufferSize || serverHalf.is(speaksHTTP2) {
+		n, _ := l.recv(c, serverHalf, l.buf)
 		last.finished = n == 0
 		if n <= 0 {
 			break

@@ -83,7 +83,7 @@ func (e *engine) askToReconnect() {
 // is idle between two requests. A new client gets to send its first request: some clients treat an
 // earlier close as a failure. With HTTP/2, that wait ends once the client has idled for reconnectIdle.
 func (l *loop) askToReconnect(c *conn) {
-	d, idle := &c.half[clientSide], l.tick >= c.lastActive+ticks(reconnectIdle)
+	clientHalf, idle := &c.half[clientSide], l.tick >= c.lastActive+ticks(reconnectIdle)
 	if c.phase == phaseMultiplexed {
 		if s := l.sessions[c.index]; idle || s.protocol.Begun() {
 			s.protocol.Shutdown()
@@ -91,11 +91,11 @@ func (l *loop) askToReconnect(c *conn) {
 		}
 		return
 	}
-	if !idle || d.flags&(speaksHTTP|isStream) != speaksHTTP {
+	if !idle || clientHalf.flags&(speaksHTTP|isStream) != speaksHTTP {
 		return
 	}
 	kept := c.phase == phaseOpen || (c.phase == phaseRequest && l.http.at(c.index).restarted)
-	if kept && l.isBetweenRequests(c) && c.isFlushed() && !l.hasProgress(c) && sock.Unacked(d.fd) == 0 {
+	if kept && l.isBetweenRequests(c) && c.isFlushed() && !l.hasProgress(c) && sock.Unacked(clientHalf.fd) == 0 {
 		l.flushAndClose(c, Idle)
 	}
 }

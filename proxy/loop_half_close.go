@@ -9,15 +9,18 @@ import (
 // done or one has failed. Otherwise it forwards the EOF as a half-close, and then closes c if
 // tcp_fastclose is set for that side.
 func (l *loop) finishOrHalfClose(c *conn) {
-	d, u := &c.half[clientSide], &c.half[serverSide]
-	if (d.flags|u.flags)&(readFailed|writeFailed) != 0 {
+	clientHalf, serverHalf := &c.half[clientSide], &c.half[serverSide]
+	if (clientHalf.flags|serverHalf.flags)&(readFailed|writeFailed) != 0 {
 		l.closeWhenFlushed(c)
 		return
 	}
 	// The EOF from a side can be passed on once close_notify has gone out to the other.
-	ended := [2]bool{d.delivered() && u.sendCloseNotify(), u.delivered() && d.sendCloseNotify()}
+	ended := [2]bool{
+		clientHalf.delivered() && serverHalf.sendCloseNotify(),
+		serverHalf.delivered() && clientHalf.sendCloseNotify(),
+	}
 	if ended[clientSide] && ended[serverSide] {
-		if c.phase == phaseOpen && d.is(speaksHTTP) && l.http.at(c.index).inputDropped {
+		if c.phase == phaseOpen && clientHalf.is(speaksHTTP) && l.http.at(c.index).inputDropped {
 			l.lingerAfterAnswer(c)
 		} else {
 			l.close(c)

@@ -22,9 +22,9 @@ func (l *loop) beginHTTP2(c *conn, s *serverConn) {
 		}
 		l.dropProxyHeader(c)
 	}
-	if u := &c.half[serverSide]; u.is(readable) || s.broken { // no further event will report this input or failure
+	if serverHalf := &c.half[serverSide]; serverHalf.is(readable) || s.broken { // no further event will report this input or failure
 		l.exchangeFrames(s)
-		u.flags |= readable
+		serverHalf.flags |= readable
 	}
 }
 

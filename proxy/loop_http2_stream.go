@@ -96,7 +96,7 @@ func (l *loop) admitStream(c *conn, h *httpState, to *frontend, out []byte) bool
 // retryAdmission tries again to get a connection slot for a stream in phaseNoSlot. On success it sends
 // the stream's request.
 func (l *loop) retryAdmission(c *conn) {
-	h, d := l.http.at(c.index), &c.half[clientSide]
+	h, clientHalf := l.http.at(c.index), &c.half[clientSide]
 	stream := h.loopStream()
 	to := stream.target
 	admitted, why := stream.admit(
@@ -118,8 +118,8 @@ func (l *loop) retryAdmission(c *conn) {
 		return
 	}
 	c.frontend, c.number = to, int32(stream.number)
-	out := append(l.requests[:0], d.pending.data()...)
-	l.pool.discard(&d.pending)
+	out := append(l.requests[:0], clientHalf.pending.data()...)
+	l.pool.discard(&clientHalf.pending)
 	l.sendRequest(c, h, h.prepare(to, out))
 }
 
@@ -166,7 +166,7 @@ func streamResult(n int, err error) (int, sock.Errno) {
 // more to do. A stream has no lingering close: it ends with its response, unless the server still
 // reads the request, see wantsRestOfRequest.
 func (l *loop) endStreamTurn(c *conn, h *httpState, more bool) {
-	u := &c.half[serverSide]
+	serverHalf := &c.half[serverSide]
 	switch bad := h.loopStream().badResponse; {
 	case bad != nil && h.stream.CanRespond():
 		l.sendBadGateway(c, h, bad)
@@ -175,10 +175,10 @@ func (l *loop) endStreamTurn(c *conn, h *httpState, more bool) {
 		l.abort(c)
 	case h.stream.Responded() && !h.InRequest() && c.isFlushed():
 		l.releaseServer(c, h, Answered)
-	case h.stream.Failed(), h.stream.Responded() && (u.is(writeFailed) || !h.wantsRestOfRequest()):
+	case h.stream.Failed(), h.stream.Responded() && (serverHalf.is(writeFailed) || !h.wantsRestOfRequest()):
 		l.abortStream(c)
-	case u.is(readEnded) && u.pending == nil:
-		if !u.is(readFailed) {
+	case serverHalf.is(readEnded) && serverHalf.pending == nil:
+		if !serverHalf.is(readFailed) {
 			h.stream.CloseWrite()
 		}
 		l.close(c)

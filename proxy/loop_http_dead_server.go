@@ -29,10 +29,10 @@ func (l *loop) isUnacknowledged(c *conn, h *httpState) bool {
 	if !sock.Native {
 		return false
 	}
-	u := &c.half[serverSide]
-	outstanding := sock.Unacked(u.fd)
-	if u.tls != nil {
-		outstanding += len(u.tls.transport.unsent)
+	serverHalf := &c.half[serverSide]
+	outstanding := sock.Unacked(serverHalf.fd)
+	if serverHalf.tls != nil {
+		outstanding += len(serverHalf.tls.transport.unsent)
 	}
 	return !h.Answered() && outstanding >= l.sentToServer(c, h)
 }

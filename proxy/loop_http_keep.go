@@ -24,10 +24,10 @@ func (l *loop) resumeAfterAnswer(c *conn, h *httpState) {
 
 // skipBody returns what follows the body of the answered request in the client's input.
 func (h *httpState) skipBody(c *conn, in []byte) []byte {
-	n, d := min(h.toSkip, uint32(len(in))), &c.half[clientSide]
+	n, clientHalf := min(h.toSkip, uint32(len(in))), &c.half[clientSide]
 	h.toSkip -= n
 	// The skipped bytes must not count as traffic of the next request, which behind a proxy may be
 	// another client's.
-	d.read -= min(d.read, uint64(n))
+	clientHalf.read -= min(clientHalf.read, uint64(n))
 	return in[n:]
 }

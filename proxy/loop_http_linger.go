@@ -39,12 +39,12 @@ func (l *loop) lingerAfterAnswer(c *conn) {
 // discardRequests is the lingering close: it discards input after the last response until the
 // client closes or time is up, see discardTimeout.
 func (l *loop) discardRequests(c *conn) {
-	h, d := l.http.at(c.index), &c.half[clientSide]
+	h, clientHalf := l.http.at(c.index), &c.half[clientSide]
 	if h.discardEnd == 0 {
 		h.discardEnd = l.tick + ticks(l.engine.discardTime)
 	}
 	for left := turnBudget; left > 0; {
-		n, err := sock.Recv(d.fd, l.buf)
+		n, err := sock.Recv(clientHalf.fd, l.buf)
 		if n < 0 && err == syscall.EAGAIN {
 			return
 		}

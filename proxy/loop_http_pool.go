@@ -33,19 +33,19 @@ const socketFlags = readUntilEAGAIN | noDelay | noSplice | speaksHTTP2 | receive
 
 // watchServer adds the socket of a new connection to c's server to epoll.
 func (l *loop) watchServer(c *conn) sock.Errno {
-	u := &c.half[serverSide]
+	serverHalf := &c.half[serverSide]
 	if !c.half[clientSide].is(speaksHTTP) {
 		return l.watch(c, serverSide)
 	}
 	h := l.http.at(c.index)
 	if h.stream != nil {
 		h.stream.noteServer(c.server)
-		u.flags |= noSplice
+		serverHalf.flags |= noSplice
 	} else if !h.Borrows() {
 		return l.watch(c, serverSide)
 	}
 	s := &serverConn{
-		fd:     u.fd,
+		fd:     serverHalf.fd,
 		user:   c,
 		isUnix: c.server.Path() != "",
 		epoch:  h.epoch,
@@ -58,7 +58,7 @@ func (l *loop) watchServer(c *conn) sock.Errno {
 	if h.stream != nil && h.stream.IsGRPC() {
 		s.http2 = http2.NewClient(c.frontend.hasServerTLS())
 		s.http2.Next()
-		u.flags |= speaksHTTP2 | readUntilEAGAIN | noDelay
+		serverHalf.flags |= speaksHTTP2 | readUntilEAGAIN | noDelay
 		sock.SetNoDelay(s.fd, true)
 	}
 	return 0
@@ -102,8 +102,8 @@ func (l *loop) closeServerHalf(c *conn) {
 			h.server = nil
 		}
 	}
-	if u := &c.half[serverSide]; u.fd >= 0 {
-		l.closeHalf(u)
+	if serverHalf := &c.half[serverSide]; serverHalf.fd >= 0 {
+		l.closeHalf(serverHalf)
 	}
 }
 
@@ -112,21 +112,21 @@ func (l *loop) closeServerHalf(c *conn) {
 func (l *loop) adoptServerConn(c *conn, h *httpState) {
 	delete(l.serverConns, h.server.id)
 	h.server = nil
-	u := &c.half[serverSide]
-	if l.poller.Modify(u.fd, c.token(serverSide)) != 0 {
-		u.flags |= readEnded | readFailed | writeFailed
+	serverHalf := &c.half[serverSide]
+	if l.poller.Modify(serverHalf.fd, c.token(serverSide)) != 0 {
+		serverHalf.flags |= readEnded | readFailed | writeFailed
 	}
 }
 
 // park moves the connection to c's server into the pool, together with its reservation at the server.
 // It reports whether it did.
 func (l *loop) park(c *conn, h *httpState) bool {
-	s, u := h.server, &c.half[serverSide]
+	s, serverHalf := h.server, &c.half[serverSide]
 	key, pooled := h.poolKey(c.frontend, c.server)
 	if s == nil ||
 		!pooled ||
 		!h.Reusable() ||
-		u.is(peerEnded|readEnded|readable) ||
+		serverHalf.is(peerEnded|readEnded|readable) ||
 		c.half[clientSide].is(endForwarded) ||
 		!s.isReusable() {
 		return false
@@ -146,10 +146,10 @@ func (l *loop) park(c *conn, h *httpState) bool {
 	if h.isProxied() && h.RequestBodyBytes() > 0 && s.http2 == nil && !c.frontend.settings.Load().HTTP.Reuse {
 		return false
 	}
-	s.user, s.flags, s.proxied, h.server = nil, u.flags&socketFlags, h.isProxied(), nil
-	u.fd = -1
-	u.tls = nil
-	u.gen++
+	s.user, s.flags, s.proxied, h.server = nil, serverHalf.flags&socketFlags, h.isProxied(), nil
+	serverHalf.fd = -1
+	serverHalf.tls = nil
+	serverHalf.gen++
 	l.idleServers.put(key, idleConn{s, c.server, c.selection, l.now}, l.stateTime)
 	return true
 }
@@ -227,14 +227,14 @@ func (l *loop) reuseShared(c *conn, v *backend.Server) bool {
 }
 
 func (l *loop) attachIdle(c *conn, h *httpState, s *serverConn) {
-	u := &c.half[serverSide]
-	u.fd, u.tls, u.flags = s.fd, s.tls, s.flags|written
+	serverHalf := &c.half[serverSide]
+	serverHalf.fd, serverHalf.tls, serverHalf.flags = s.fd, s.tls, s.flags|written
 	s.user, h.server, h.reused = c, s, true
 	if h.stream != nil {
 		h.stream.noteServer(c.server)
-		u.flags |= noSplice
+		serverHalf.flags |= noSplice
 	} else {
-		u.flags &^= noSplice
+		serverHalf.flags &^= noSplice
 	}
 	if s.http2 != nil {
 		s.http2.Next()

@@ -20,7 +20,7 @@ func (l *loop) isBetweenRequests(c *conn) bool {
 // Earlier requests are answered first. The client gets an error response only if it cannot mistake
 // that for the response to another request.
 func (l *loop) rejectRequest(c *conn, h *httpState) {
-	d, u := &c.half[clientSide], &c.half[serverSide]
+	clientHalf, serverHalf := &c.half[clientSide], &c.half[serverSide]
 	fault := h.Fault()
 	if !h.rejected {
 		h.rejected = true
@@ -35,14 +35,14 @@ func (l *loop) rejectRequest(c *conn, h *httpState) {
 		h.headBegan = l.sinceOrigin() // from now on headBegan times the wait for earlier responses
 	}
 	verdict := h.Verdict()
-	if (d.flags|u.flags)&(readFailed|writeFailed) != 0 {
+	if (clientHalf.flags|serverHalf.flags)&(readFailed|writeFailed) != 0 {
 		verdict = http1.Disconnect
 	}
 	switch {
 	case verdict == http1.Disconnect && c.server == nil:
 		l.abort(c)
 	case verdict == http1.Disconnect:
-		d.flags |= readEnded | readFailed // reset the server: its request may be truncated
+		clientHalf.flags |= readEnded | readFailed // reset the server: its request may be truncated
 		l.flushAndClose(c, causeOfFault(fault))
 	case c.server != nil && (verdict == http1.AwaitResponses || !c.isFlushed()):
 		l.wheel.add(&l.conns, c, l.deadline(c))
@@ -65,16 +65,16 @@ func (l *loop) sendLastAnswer(c *conn, response ownResponse, to http1.Request) {
 		l.failQuery(c, errors.New(response.cause.String()))
 		return
 	}
-	h, d, u := l.http.at(c.index), &c.half[clientSide], &c.half[serverSide]
+	h, clientHalf, serverHalf := l.http.at(c.index), &c.half[clientSide], &c.half[serverSide]
 	l.setCause(c, response.cause)
 	response.report(c.client, c.server, l.now)
 	l.countTraffic(c)
-	if u.fd >= 0 && (h.InRequest() || d.pending != nil || sock.Unacked(u.fd) > 0) {
-		sock.ResetOnClose(u.fd)
+	if serverHalf.fd >= 0 && (h.InRequest() || clientHalf.pending != nil || sock.Unacked(serverHalf.fd) > 0) {
+		sock.ResetOnClose(serverHalf.fd)
 	}
 	l.closeServerHalf(c)
-	if d.pending != nil {
-		l.dropPending(d) // request data that was not sent to a server
+	if clientHalf.pending != nil {
+		l.dropPending(clientHalf) // request data that was not sent to a server
 	}
 	c.phase = phaseLastAnswer
 	c.lastActive = l.tick
@@ -87,7 +87,7 @@ func (l *loop) sendLastAnswer(c *conn, response ownResponse, to http1.Request) {
 // continueLastAnswer writes as much of pen's own response as the socket takes. After the end of the
 // response it closes a stream, goes on with a kept connection, or begins the lingering close.
 func (l *loop) continueLastAnswer(c *conn) {
-	h, d := l.http.at(c.index), &c.half[clientSide]
+	h, clientHalf := l.http.at(c.index), &c.half[clientSide]
 	if h.keptAfterAnswer && h.unsent == [2]string{} && !c.queued {
 		l.resumeAfterAnswer(c, h)
 		return
@@ -95,7 +95,7 @@ func (l *loop) continueLastAnswer(c *conn) {
 	for head, body := &h.unsent[0], &h.unsent[1]; len(*head)+len(*body) > 0; {
 		n := copy(l.buf, *head)
 		n += copy(l.buf[n:], *body)
-		n, err := l.send(c, d, l.buf[:n])
+		n, err := l.send(c, clientHalf, l.buf[:n])
 		if n < 0 {
 			if err != syscall.EAGAIN {
 				l.close(c)
@@ -114,7 +114,7 @@ func (l *loop) continueLastAnswer(c *conn) {
 		if len(*head)+len(*body) == 0 && h.stream == nil && !h.keptAfterAnswer {
 			// A failure to send close_notify does no harm, since the response states its length.
 			c.half[clientSide].sendCloseNotify()
-			sock.Shutdown(d.fd)
+			sock.Shutdown(clientHalf.fd)
 		}
 	}
 	switch {

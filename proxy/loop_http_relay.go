@@ -19,9 +19,9 @@ func (l *loop) relayHTTP(c *conn) {
 		return
 	}
 	h := l.http.at(c.index)
-	d, u := &c.half[clientSide], &c.half[serverSide]
+	clientHalf, serverHalf := &c.half[clientSide], &c.half[serverSide]
 	more := l.pumpRequests(c, h)
-	if h.stream == nil && d.is(peerEnded|readEnded) {
+	if h.stream == nil && clientHalf.is(peerEnded|readEnded) {
 		h.clientEnded()
 	}
 	waits := h.Step() != http1.Relay
@@ -31,34 +31,34 @@ func (l *loop) relayHTTP(c *conn) {
 	}
 	more = more || unread
 	switch {
-	case !u.is(readEnded):
+	case !serverHalf.is(readEnded):
 	// The client has its response and was about to give up the server's connection, so the end of that
 	// connection is no failure.
 	case h.stream == nil && h.Borrows() && h.Step() == http1.Release:
-		u.flags &^= readFailed | writeFailed
-		if d.pending != nil {
-			l.dropPending(d)
+		serverHalf.flags &^= readFailed | writeFailed
+		if clientHalf.pending != nil {
+			l.dropPending(clientHalf)
 		}
 	default:
 		if l.recoverRequest(c, h) {
 			return
 		}
 		h.ServerEnded()
-		if !u.is(readFailed) && !d.is(readEnded) {
+		if !serverHalf.is(readFailed) && !clientHalf.is(readEnded) {
 			h.serverClosed()
 		}
 	}
-	if (waits && h.Step() == http1.Relay) || d.flags&(writeFailed|readable) == writeFailed|readable {
+	if (waits && h.Step() == http1.Relay) || clientHalf.flags&(writeFailed|readable) == writeFailed|readable {
 		more = l.pumpRequests(c, h) || more
 	}
 	l.timeResponse(c, h)
 	switch step := h.Step(); {
 	// The sweep for bans spares HTTP/1 requests that come through a trusted peer, so a banned client's
 	// tunnel ends here.
-	case step == http1.Tunnel && d.is(hasPeer) && c.frontend.backend.Banned(c.client):
+	case step == http1.Tunnel && clientHalf.is(hasPeer) && c.frontend.backend.Banned(c.client):
 		l.setCause(c, Banned)
 		l.abort(c)
-	case step == http1.Tunnel && d.pending == nil:
+	case step == http1.Tunnel && clientHalf.pending == nil:
 		l.startTunnel(c, h)
 		l.relay(c)
 	case step == http1.Refuse && c.phase == phaseOpen:
@@ -85,8 +85,8 @@ func (l *loop) relayHTTP(c *conn) {
 
 // startTunnel stops parsing HTTP after a protocol switch. From now on data is relayed as is.
 func (l *loop) startTunnel(c *conn, h *httpState) {
-	d := &c.half[clientSide]
-	d.pending = h.unparsed
+	clientHalf := &c.half[clientSide]
+	clientHalf.pending = h.unparsed
 	h.unparsed = nil
 	l.closeHTTP(c)
 	// The server may send a greeting right after the 101, so do not delay the ACK.
@@ -137,14 +137,14 @@ func (l *loop) pumpRequests(c *conn, h *httpState) (more bool) {
 // checkClientLeft checks whether a client whose requests are held back has closed, so that the
 // server can be told.
 func (l *loop) checkClientLeft(c *conn, h *httpState) {
-	d := &c.half[clientSide]
-	if sock.Error(d.fd) != 0 { // a read would return the error only after the unread data
-		d.flags |= readEnded | readFailed | writeFailed
+	clientHalf := &c.half[clientSide]
+	if sock.Error(clientHalf.fd) != 0 { // a read would return the error only after the unread data
+		clientHalf.flags |= readEnded | readFailed | writeFailed
 	}
-	for h.unparsed == nil && d.flags&(readable|readEnded) == readable {
+	for h.unparsed == nil && clientHalf.flags&(readable|readEnded) == readable {
 		if in := l.readRequests(c, h); len(in) > 0 {
 			h.unparsed = l.pool.store(in)
-			d.flags |= heldBack
+			clientHalf.flags |= heldBack
 		}
 	}
 }
@@ -201,24 +201,24 @@ func (l *loop) moveBody(c *conn, src, dst *half, size int64) int {
 // readRequests reads once from the client, and returns any buffered partial head followed by the
 // new data, in l.buf. The result is empty if nothing was read.
 func (l *loop) readRequests(c *conn, h *httpState) []byte {
-	d, held := &c.half[clientSide], 0
+	clientHalf, held := &c.half[clientSide], 0
 	if h.unparsed != nil {
 		held = copy(l.buf, h.unparsed.data())
 	}
-	n, err := l.recv(c, d, l.buf[held:])
+	n, err := l.recv(c, clientHalf, l.buf[held:])
 	if n <= 0 {
-		d.noteReadResult(n, err)
+		clientHalf.noteReadResult(n, err)
 		return nil
 	}
 	l.pool.discard(&h.unparsed)
 	if l.dump != DumpOff {
 		l.dumpData(c, clientSide, l.buf[held:held+n])
 	}
-	d.read += uint64(n)
-	d.flags |= spoke
+	clientHalf.read += uint64(n)
+	clientHalf.flags |= spoke
 	c.lastActive = l.tick
 	if held+n < len(l.buf) {
-		d.shortRead()
+		clientHalf.shortRead()
 	}
 	return l.buf[:held+n]
 }
@@ -243,16 +243,16 @@ func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 		}
 		return true
 	})
-	d := &c.half[clientSide]
-	d.flags &^= heldBack
+	clientHalf := &c.half[clientSide]
+	clientHalf.flags &^= heldBack
 	if held {
-		d.flags |= heldBack
+		clientHalf.flags |= heldBack
 	}
 	if n < len(in) {
 		h.unparsed = l.pool.store(in[n:])
 	}
 	if h.InRequest() || (n < len(in) && !held) {
-		d.awaitRest()
+		clientHalf.awaitRest()
 	}
 	l.requests = out
 	if cap(out) > 2*bufferSize {

@@ -3,13 +3,13 @@ package proxy
 // timeResponse starts or stops the timer of response_timeout, after a turn of c. The timer runs while
 // pen waits for the server alone: the request is complete, or the server takes no more of it.
 func (l *loop) timeResponse(c *conn, h *httpState) {
-	d, u := &c.half[clientSide], &c.half[serverSide]
+	clientHalf, serverHalf := &c.half[clientSide], &c.half[serverSide]
 	timeout := h.ResponseTimeout()
-	if timeout == 0 || (h.InRequest() && d.pending == nil) || u.pending != nil {
+	if timeout == 0 || (h.InRequest() && clientHalf.pending == nil) || serverHalf.pending != nil {
 		h.responseDue = 0
 		return
 	}
-	forwarded := uint32(d.read) - uint32(d.pending.size()+h.unparsed.size())
+	forwarded := uint32(clientHalf.read) - uint32(clientHalf.pending.size()+h.unparsed.size())
 	if h.responseDue == 0 || forwarded != h.forwarded {
 		h.responseDue = l.tick + ticks(timeout)
 		h.forwarded = forwarded

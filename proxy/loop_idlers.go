@@ -79,11 +79,11 @@ func (l *loop) addIdler(f *frontend) bool {
 // serveIdler reads from an idler's server, and closes the idler when that connection ends. What the
 // server sends is counted and discarded.
 func (l *loop) serveIdler(c *conn) {
-	u := &c.half[serverSide]
-	n, err := l.recv(c, u, l.buf)
+	serverHalf := &c.half[serverSide]
+	n, err := l.recv(c, serverHalf, l.buf)
 	switch {
 	case n > 0:
-		u.read += uint64(n)
+		serverHalf.read += uint64(n)
 		if l.dump != DumpOff {
 			l.dumpData(c, serverSide, l.buf[:n])
 		}

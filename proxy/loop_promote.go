@@ -46,28 +46,29 @@ type promotions struct {
 // isPlainRelay reports whether the client's bytes go to a new server connection as they are, without
 // TLS or HTTP parsing. No other connection can be promoted.
 func (c *conn) isPlainRelay() bool {
-	d := &c.half[clientSide]
-	return !d.is(speaksHTTP|isIdler) && d.tls == nil && (c.phase == phaseFlow || !c.frontend.hasServerTLS())
+	clientHalf := &c.half[clientSide]
+	return !clientHalf.is(speaksHTTP|isIdler) && clientHalf.tls == nil &&
+		(c.phase == phaseFlow || !c.frontend.hasServerTLS())
 }
 
 // nominate makes an open connection a candidate for promotion, if its bytes are relayed unparsed.
 // The caller sets its timer.
 func (l *loop) nominate(c *conn) {
-	d := &c.half[clientSide]
-	if d.is(isCandidate) ||
+	clientHalf := &c.half[clientSide]
+	if clientHalf.is(isCandidate) ||
 		!c.isPlainRelay() ||
 		c.half[serverSide].tls != nil ||
 		httpSettings(c.frontend.settings.Load()) != nil {
 		return
 	}
-	d.flags |= isCandidate | countsBytes
+	clientHalf.flags |= isCandidate | countsBytes
 	// Keep an access record even without an access log here: the node on which the connection ends may
 	// have a log.
 	if l.accessInfos.at(c.index) == nil {
 		*l.accessInfos.slot(c.index) = accessInfo{
 			start:    l.now,
 			protocol: state.TCP,
-			port:     sock.PeerAddr(d.fd).Port(),
+			port:     sock.PeerAddr(clientHalf.fd).Port(),
 		}
 	}
 	// The source port is held from now on. If it were held only from the promotion, another loop might
@@ -157,7 +158,7 @@ func (l *loop) stepPromotions() {
 	due := make([]*conn, 0, promoteStepsPerTurn)
 	for _, ref := range soon {
 		c := l.conns.at(ref.index)
-		if d := &c.half[clientSide]; d.gen != ref.gen || !d.is(isCandidate) {
+		if clientHalf := &c.half[clientSide]; clientHalf.gen != ref.gen || !clientHalf.is(isCandidate) {
 			continue
 		}
 		k := p.candidates[c.index]
@@ -179,21 +180,21 @@ func (l *loop) stepPromotions() {
 
 // stepPromotion takes the next step of a candidate's promotion, and schedules the one after it.
 func (l *loop) stepPromotion(c *conn) {
-	d, u := &c.half[clientSide], &c.half[serverSide]
+	clientHalf, serverHalf := &c.half[clientSide], &c.half[serverSide]
 	if !c.frontend.settings.Load().Survive {
 		l.dropCandidate(c)
 		return
 	}
-	d.flags &^= countsBytes
+	clientHalf.flags &^= countsBytes
 	k := l.promotions.candidates[c.index]
 	reason, retry := l.promotionObstacle(c, k)
 	if reason != "" {
 		k.abort()
 	} else {
 		if k.attempt == nil {
-			k.attempt = l.engine.survival.path.Load().Promote(int(d.fd), int(u.fd))
+			k.attempt = l.engine.survival.path.Load().Promote(int(clientHalf.fd), int(serverHalf.fd))
 		}
-		outcome := k.attempt.Step(l.now, [2]int{d.pending.size(), u.pending.size()})
+		outcome := k.attempt.Step(l.now, [2]int{clientHalf.pending.size(), serverHalf.pending.size()})
 		if outcome.Joined != nil {
 			l.promote(c, outcome.Joined)
 			return
@@ -287,18 +288,18 @@ func (l *loop) abortPromotions() {
 	}
 }
 
-// protection returns why c would not outlive this node; "": it would.
-func (l *loop) protection(c *conn) string {
-	switch d := &c.half[clientSide]; {
+// unprotectedReason returns why c would not outlive this node, or "" if it would.
+func (l *loop) unprotectedReason(c *conn) string {
+	switch clientHalf := &c.half[clientSide]; {
 	case c.phase == phasePromoted:
 		return ""
 	case c.phase == phaseFlow && l.flows.at(c.index).survival != nil:
 		return l.flows.at(c.index).survival.reason
-	case d.is(isCandidate):
+	case clientHalf.is(isCandidate):
 		return l.promotions.candidates[c.index].reason
-	case d.tls != nil, c.half[serverSide].tls != nil, c.phase == phaseHandshake, c.phase == phaseServerHandshake:
+	case clientHalf.tls != nil, c.half[serverSide].tls != nil, c.phase == phaseHandshake, c.phase == phaseServerHandshake:
 		return reasonTLS
-	case d.is(speaksHTTP) || httpSettings(c.frontend.settings.Load()) != nil:
+	case clientHalf.is(speaksHTTP) || httpSettings(c.frontend.settings.Load()) != nil:
 		return reasonHTTP
 	}
 	return reasonYoung

@@ -37,23 +37,23 @@ func (l *loop) buildFirstData(c *conn, a proxyproto.Addrs, early []byte) int {
 
 // proxyHeaderSize returns how much of the data that waits for the server's connect is a PROXY header.
 func (l *loop) proxyHeaderSize(c *conn) int {
-	d := &c.half[clientSide]
-	if d.is(speaksHTTP) {
+	clientHalf := &c.half[clientSide]
+	if clientHalf.is(speaksHTTP) {
 		return int(l.http.at(c.index).headAt)
 	}
-	return d.pending.size() - int(d.read)
+	return clientHalf.pending.size() - int(clientHalf.read)
 }
 
 // dropProxyHeader removes the outgoing PROXY header from the client's pending data, because it has
 // been sent ahead of TLS or HTTP/2.
 func (l *loop) dropProxyHeader(c *conn) {
-	d, size := &c.half[clientSide], l.proxyHeaderSize(c)
-	if size == d.pending.size() {
-		l.pool.discard(&d.pending)
+	clientHalf, size := &c.half[clientSide], l.proxyHeaderSize(c)
+	if size == clientHalf.pending.size() {
+		l.pool.discard(&clientHalf.pending)
 	} else {
-		d.pending.from += size
+		clientHalf.pending.from += size
 	}
-	if d.is(speaksHTTP) {
+	if clientHalf.is(speaksHTTP) {
 		l.http.at(c.index).headAt = 0
 	}
 }

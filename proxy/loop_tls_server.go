@@ -16,26 +16,26 @@ import (
 // allows it as much time as a connect. Any PROXY header precedes the handshake. That header stays in
 // the client's buffer until the handshake has succeeded, since the next server would need it.
 func (l *loop) beginServerHandshake(c *conn, client *certs.Client) {
-	settings, d, u := c.frontend.settings.Load(), &c.half[clientSide], &c.half[serverSide]
+	settings, clientHalf, serverHalf := c.frontend.settings.Load(), &c.half[clientSide], &c.half[serverSide]
 	config := client.Config(c.server.HostName(), c.server.String(), l.serverProtocols(c))
 	h := &handshake{
 		side: serverSide, timeout: c.selection.ConnectTimeout(settings), socket: new(tlsSocket),
 		newConn: func(t *tlsTransport) *tls.Conn { return tls.Client(t, config) },
 		done:    l.onServerHandshakeDone,
 	}
-	if d.is(isIdler) && !c.isQuery() {
+	if clientHalf.is(isIdler) && !c.isQuery() {
 		h.socket.transport.unsent = localProxyHeader(settings.ProxyOut, proxyproto.Addrs{
-			Client: sock.LocalAddr(u.fd),
-			Local:  sock.PeerAddr(u.fd),
+			Client: sock.LocalAddr(serverHalf.fd),
+			Local:  sock.PeerAddr(serverHalf.fd),
 		})
 	} else if size := l.proxyHeaderSize(c); size > 0 {
-		h.socket.transport.unsent = bytes.Clone(d.pending.data()[:size])
+		h.socket.transport.unsent = bytes.Clone(clientHalf.pending.data()[:size])
 	}
 	// TCP_NODELAY is set now. A plain socket can do without it for its first write, but here the
 	// handshake's writes precede the first data.
-	if settings.NoDelay && !u.is(noDelay) {
-		u.flags |= noDelay
-		sock.SetNoDelay(u.fd, true)
+	if settings.NoDelay && !serverHalf.is(noDelay) {
+		serverHalf.flags |= noDelay
+		sock.SetNoDelay(serverHalf.fd, true)
 	}
 	c.phase = phaseServerHandshake
 	l.runHandshake(c, h)
@@ -58,13 +58,13 @@ func (l *loop) onServerHandshakeDone(c *conn, _ *handshake, err error) {
 // serverProtocols returns what is offered to the server of c by ALPN. Without `http` that is the
 // protocol which pen has negotiated with the client, if any.
 func (l *loop) serverProtocols(c *conn) []string {
-	switch d := &c.half[clientSide]; {
+	switch clientHalf := &c.half[clientSide]; {
 	case c.half[serverSide].is(speaksHTTP2):
 		// HTTP/1.1 is offered beside HTTP/2, so that a client cannot make the handshake fail with a
 		// server that lacks HTTP/2.
 		return httpProtocols
-	case d.tls != nil && !d.is(speaksHTTP):
-		if protocol := d.tls.conn.ConnectionState().NegotiatedProtocol; protocol != "" {
+	case clientHalf.tls != nil && !clientHalf.is(speaksHTTP):
+		if protocol := clientHalf.tls.conn.ConnectionState().NegotiatedProtocol; protocol != "" {
 			return []string{protocol}
 		}
 	}

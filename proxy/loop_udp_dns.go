@@ -74,13 +74,13 @@ func (s *spareSockets) towards(server netip.AddrPort) *[]sock.FD {
 
 // keepSocket takes the socket from a flow that is about to be closed, if there is room for a spare.
 func (l *loop) keepSocket(c *conn) {
-	u, spares := &c.half[serverSide], l.flows.spares.towards(c.server.Addr())
-	if len(*spares) >= maxSpareSockets || l.engine.filesLeft() < plentyOfFiles || sock.Disconnect(u.fd) != 0 {
+	serverHalf, spares := &c.half[serverSide], l.flows.spares.towards(c.server.Addr())
+	if len(*spares) >= maxSpareSockets || l.engine.filesLeft() < plentyOfFiles || sock.Disconnect(serverHalf.fd) != 0 {
 		return
 	}
 	l.engine.forceFiles(filesPerFlow)
-	*spares = append(*spares, u.fd)
-	u.fd = -1
+	*spares = append(*spares, serverHalf.fd)
+	serverHalf.fd = -1
 }
 
 // reuseSocket connects a spare socket to the server from a new random port. It returns -1 if there is

@@ -30,11 +30,11 @@ func (l *loop) listenerPort(c *conn) uint16 {
 // choosePort decides at which port c reaches v. The choice holds as long as c stays with v, even if
 // the settings change.
 func (l *loop) choosePort(c *conn, v *backend.Server) {
-	u, port := &c.half[serverSide], l.listenerPort(c)
+	serverHalf, port := &c.half[serverSide], l.listenerPort(c)
 	if port != 0 && c.frontend.backend.IsUnchecked(v, port) {
-		u.flags |= atUncheckedPort
+		serverHalf.flags |= atUncheckedPort
 	} else {
-		u.flags = u.flags &^ atUncheckedPort
+		serverHalf.flags = serverHalf.flags &^ atUncheckedPort
 		port = 0
 	}
 	if a := l.accessInfos.at(c.index); a != nil {

@@ -114,8 +114,8 @@ func (e *engine) listUnprotected(services map[string]*frontend, before map[loopC
 	}
 	e.onAllLoops(func(l *loop) {
 		l.conns.all(func(c *conn) {
-			if d := &c.half[clientSide]; d.fd >= 0 && c.frontend.settings.Load().Survive {
-				note(loopConnID{l.index, connRef{c.index, d.gen}}, func() socketPair { return l.socketsOf(c) })
+			if clientHalf := &c.half[clientSide]; clientHalf.fd >= 0 && c.frontend.settings.Load().Survive {
+				note(loopConnID{l.index, connRef{c.index, clientHalf.gen}}, func() socketPair { return l.socketsOf(c) })
 			}
 		})
 	})

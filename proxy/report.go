@@ -12,9 +12,9 @@ type Report struct {
 
 // loopReport is one loop's part of a Report: the counts that only a loop can find out.
 type loopReport struct {
-	waiting    map[*frontend]int // clients in the listen backlogs
-	leftovers  map[endpoint]int
-	protection map[*frontend]map[string]int // connections by the result of loop.protection
+	waiting   map[*frontend]int // clients in the listen backlogs
+	leftovers map[endpoint]int
+	byReason  map[*frontend]map[string]int // connections by the result of loop.unprotectedReason
 }
 
 // Report brings the traffic counters up to date, and returns the statistics of all services. It lets
@@ -47,7 +47,7 @@ func (p *Proxy) reportOn(service string) *Report {
 // report returns this loop's part of a Report. It covers the connections of removed services, and those
 // of the service given as `only`, or of all services if that is nil.
 func (l *loop) report(only *frontend) loopReport {
-	r := loopReport{leftovers: map[endpoint]int{}, protection: map[*frontend]map[string]int{}}
+	r := loopReport{leftovers: map[endpoint]int{}, byReason: map[*frontend]map[string]int{}}
 	l.conns.all(func(c *conn) {
 		switch f := c.frontend; {
 		case f.removed.Load():
@@ -56,10 +56,10 @@ func (l *loop) report(only *frontend) loopReport {
 			}
 		case only == nil || f == only:
 			if f.hasHadSurvive() && !c.half[clientSide].is(isStream|isIdler) {
-				if r.protection[f] == nil {
-					r.protection[f] = map[string]int{}
+				if r.byReason[f] == nil {
+					r.byReason[f] = map[string]int{}
 				}
-				r.protection[f][l.protection(c)]++
+				r.byReason[f][l.unprotectedReason(c)]++
 			}
 			(&loopConn{l, c}).countTraffic()
 		}

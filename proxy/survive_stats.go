@@ -81,7 +81,7 @@ func (r *Report) SurvivalStats(service string) SurvivalStats {
 	f.survival.mu.Unlock()
 	survive := f.settings.Load().Survive
 	for _, here := range r.byLoop {
-		for reason, n := range here.protection[f] {
+		for reason, n := range here.byReason[f] {
 			switch {
 			case reason == "":
 				st.Protected += n
