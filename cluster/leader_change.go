@@ -28,7 +28,7 @@ type LeaderChange struct {
 // IsTransfer reports whether c is a transfer that began the given term. An automatic transfer, whose
 // Reason adds a cause, does not count.
 func (c LeaderChange) IsTransfer(term uint64) bool {
-	return c.Term == term && c.Reason == election.ChangeTransfer
+	return c.Term == term && election.KindOf(c.Reason) == election.KindPlainTransfer
 }
 
 // leadership is the part of a report that only a leader sends.

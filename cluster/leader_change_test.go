@@ -70,3 +70,19 @@ func TestAWitnessPassesOnWhyItWasElected(t *testing.T) {
 		})
 	})
 }
+
+func TestOnlyATransferWithoutACauseCountsAsRequested(t *testing.T) {
+	for _, c := range []struct {
+		change LeaderChange
+		want   bool
+	}{
+		{LeaderChange{Term: 4, Reason: "transfer"}, true},
+		{LeaderChange{Term: 3, Reason: "transfer"}, false},
+		{LeaderChange{Term: 4, Reason: "transfer: drained"}, false},
+		{LeaderChange{Term: 4, Reason: "silent"}, false},
+	} {
+		if got := c.change.IsTransfer(4); got != c.want {
+			t.Errorf("%+v: got %t, want %t", c.change, got, c.want)
+		}
+	}
+}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"pen/cluster/internal/election"
@@ -89,8 +88,11 @@ func (w successorWait) run(ctx context.Context, best election.Candidate) string 
 // detour does not count, since it passes on only the leadership.
 func (t *Transfers) succeedsHolder(lastHeld tenure) bool {
 	own := t.leaders.record.load().own
-	return strings.HasPrefix(own.Reason, ChangeTransfer) && !strings.HasSuffix(own.Reason, succession.DetourReason) &&
-		(own.Term == lastHeld.Term+1 || (own.Term > lastHeld.Term && strings.HasSuffix(own.Reason, succession.DrainedReason)))
+	kind := election.KindOf(own.Reason)
+	if !kind.IsTransfer() || kind == election.KindDetourTransfer {
+		return false
+	}
+	return own.Term == lastHeld.Term+1 || (own.Term > lastHeld.Term && kind == election.KindDrainTransfer)
 }
 
 // HasSuccessor reports whether another node leads in a term after the given one. It also works

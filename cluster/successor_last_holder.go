@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"pen/cluster/internal/election"
@@ -44,7 +43,7 @@ func (t *Transfers) markLastHolder(c *raftCore, own ownStatus, others []successi
 	lead, lease := t.leaders.record.load().own, c.elector.Lease()
 	canTransfer := lease.Valid && lease.Term == lead.Term && !c.elector.DiskStuck() && !t.exiting.Load()
 	hasHeld := own.lastHeld.Term >= lead.Term || own.fallback != (FallbackStatus{})
-	if !canTransfer || hasHeld || strings.HasPrefix(lead.Reason, ChangeTransfer) {
+	if !canTransfer || hasHeld || election.KindOf(lead.Reason).IsTransfer() {
 		return
 	}
 	// The partner in a pair may have held the addresses in fallback, which own.lastHeld does not

@@ -15,7 +15,6 @@ import (
 
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
-	"pen/cluster/internal/succession"
 	"pen/cluster/internal/transport"
 	"pen/internal/base/wait"
 )
@@ -208,7 +207,7 @@ func (t *Transfers) ToBetterHolder(ctx context.Context, to ident.ID, why string)
 	term := c.raft.CurrentTerm()
 	plan := transferPlan{to: to.String(), why: transport.ReasonText(why), anyCapacity: true}
 	if via := t.situation(c).Via(plan.to); via != "" {
-		plan = transferPlan{to: via, why: succession.DetourReason, detour: true}
+		plan = transferPlan{to: via, why: election.CauseDetour, detour: true}
 	}
 	if err := t.transferLeadership(ctx, c, plan); err != nil {
 		return fmt.Errorf("transfer to %s: %w", t.label(to.String()), err)
@@ -243,10 +242,7 @@ var errCalledOff = errors.New("the transfer was called off")
 // runTransfer carries out a transfer. First the successor gets the whole log, unless raft is blocked on
 // the disk. Then this node's lease ends, and only after that are the others told to elect the successor.
 func (t *Transfers) runTransfer(ctx context.Context, c *raftCore, plan transferPlan) error {
-	w := election.Release{Term: c.raft.CurrentTerm(), Successor: plan.to, Why: election.ChangeTransfer}
-	if plan.why != "" {
-		w.Why += ": " + plan.why
-	}
+	w := election.Release{Term: c.raft.CurrentTerm(), Successor: plan.to, Why: election.TransferReason(plan.why)}
 	if !plan.raftBlocked {
 		if err := t.awaitOwnVote(ctx, c); err != nil {
 			return err

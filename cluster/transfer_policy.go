@@ -42,8 +42,10 @@ func (t *Transfers) applyPolicy(ctx context.Context, c *raftCore) (again bool) {
 	if to == "" {
 		return true
 	}
-	if elected := t.leaders.record.load().own.Reason; why == RoleWitness && elected != "" && elected != election.ChangeStart {
-		why += "; previous holder: " + elected // a witness only passes the address on
+	elected := t.leaders.record.load().own.Reason
+	if kind := election.KindOf(elected); why == RoleWitness && kind != election.KindNone && kind != election.KindStart {
+		// A witness only passes the address on. Its own reason comes last, where election.KindOf reads it.
+		why += "; previous holder: " + elected
 	}
 	// A holder with all addresses and no fault loses nothing by waiting, so it transfers only if the
 	// move would keep its connections (ifPrepared).

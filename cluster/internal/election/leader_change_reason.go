@@ -7,19 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The reasons for a change of leader. A transfer initiated by the leader appends its cause after a
-// colon, as in "transfer: drained".
-const (
-	ChangeTransfer  = "transfer"
-	ChangeReleased  = "released by the holder" // the holder released the addresses, but not by a transfer to the new leader
-	ChangeGuard     = "crash: released by the guard"
-	ChangeDead      = "process gone"
-	ChangeTimeout   = "silent"
-	ChangeStart     = "start" // the new leader had seen no leader since it started
-	ChangeRaftTimer = "raft's own timer"
-	ChangeFallback  = "fallback: without a quorum" // no election took place
-)
-
 // candidacy records why this node became a candidate.
 type candidacy struct {
 	transferReason string // the reason in the last release message, if it named this node as successor

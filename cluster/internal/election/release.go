@@ -12,7 +12,7 @@ import (
 type Release struct {
 	Term      uint64 `json:"term"`
 	Successor string `json:"heir,omitempty"`
-	Why       string `json:"why,omitempty"` // the reason for the transfer, for display
+	Why       string `json:"why,omitempty"` // the reason for the transfer, see TransferReason
 
 	From string `json:"-"` // the sender; empty: this node
 }

@@ -39,13 +39,10 @@ func (s Situation) prefers(id string) bool {
 	return s.criteria(id).Prefers(capacity)
 }
 
-// DrainedReason is the Decision.Why of a Transfer away from a leader that an operator has drained.
-const DrainedReason = "drained"
-
 // reason returns why the leader cannot or should not hold all addresses.
 func (l Leader) reason() string {
 	if l.Drained {
-		return DrainedReason
+		return election.CauseDrained
 	}
 	return l.Text
 }

@@ -24,17 +24,13 @@ const (
 type Decision struct {
 	Action Action
 	To     string // the next leader, for Transfer, Detour and HandBack
-	Why    string // the reason to display
+	Why    string // the cause to display; the next leader also interprets it, see election.KindOf
 
 	// The remaining fields are set only for Transfer.
 	Instead string // the best successor to which no transfer has just failed; empty: none is suitable
 	Gain    bool   // the successor can hold more addresses, and no drain or fault forces the transfer
 	Urgent  bool   // the leader does not serve, or should not, so the move skips the usual delays
 }
-
-// DetourReason is the Decision.Why of a Detour to a voter that hears a possible holder which the
-// leader does not hear.
-const DetourReason = "the leader does not reach a possible holder"
 
 // Decide returns what the leader should do without an operator's request. Given a suitable successor,
 // the leader transfers when it is drained, faulty or no longer named in `peers`, when the successor can
@@ -80,7 +76,7 @@ func (s Situation) Decide() Decision {
 func (s Situation) detour() Decision {
 	for _, n := range s.Others {
 		if to := s.Via(n.ID); to != "" && (!n.Drained || s.isOwed(n)) {
-			return Decision{Action: Detour, To: to, Why: DetourReason}
+			return Decision{Action: Detour, To: to, Why: election.CauseDetour}
 		}
 	}
 	// Where nodes serve without a lease, the leader orders the certificates. A witness orders none, so
