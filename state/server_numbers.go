@@ -140,6 +140,7 @@ func (IfVacant) op() opcode { return opIfVacant }
 
 func (o IfVacant) String() string { return servicePrefix(o.Service) + "new server" }
 
+// errSlotTaken is recognised by its text, also by nodes of other versions, so the text must not change.
 var errSlotTaken = errors.New("another server was added at the same time: try again")
 
 // IsSlotTaken reports whether a command was refused because a server slot that it requires to be empty

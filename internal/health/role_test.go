@@ -14,3 +14,19 @@ func TestOnlyAProgramsAnswerMayMeanAReplica(t *testing.T) {
 		}
 	}
 }
+
+// The texts are literals, because released versions store them and decide by them.
+func TestReplicatedReasonsKeepTheirReleasedTexts(t *testing.T) {
+	for _, c := range []struct{ got, want string }{
+		{errStandby.Error(), "a standby, not the primary"},
+		{errReplica.Error(), "a replica, not the primary"},
+		{ErrMaybeSecondPrimary.Error(), "may be a second primary"},
+		{ErrSecondPrimary.Error(), "a second primary"},
+		{FailedSecondPrimary(errStandby).Error(), "a second primary; a standby, not the primary"},
+		{Admitted, "admitted, not checked yet"},
+	} {
+		if c.got != c.want {
+			t.Errorf("got %q, want %q", c.got, c.want)
+		}
+	}
+}
