@@ -16,11 +16,11 @@ func (e *Elector) Abstain(length time.Duration) bool {
 
 // abstain records a promise not to enter fallback for length, and reports whether it could. It refuses
 // while this node is in fallback, or either node may have a lease.
-func (e *State) abstain(now time.Time, length time.Duration) bool {
-	if e.inFallback || now.Before(e.ownLease.Until) || e.otherMayHaveLease(now) {
+func (s *State) abstain(now time.Time, length time.Duration) bool {
+	if s.inFallback || now.Before(s.ownLease.Until) || s.otherMayHaveLease(now) {
 		return false
 	}
-	e.abstainsUntil = later(e.abstainsUntil, now.Add(length))
+	s.abstainsUntil = later(s.abstainsUntil, now.Add(length))
 	return true
 }
 
@@ -34,8 +34,8 @@ type Abstention struct {
 // nothing. Half of the promised time is the allowance for clock rates. The promise is void if either
 // node may have had a lease since it was requested, because a node with a lease can keep the address in
 // fallback.
-func (e *State) canRelyOn(now time.Time, a Abstention) bool {
+func (s *State) canRelyOn(now time.Time, a Abstention) bool {
 	return now.Before(a.Asked.Add(a.Length/2)) &&
-		e.lastContact.Before(a.Asked) &&
-		e.ownLease.Until.Before(a.Asked)
+		s.lastContact.Before(a.Asked) &&
+		s.ownLease.Until.Before(a.Asked)
 }

@@ -58,17 +58,17 @@ func (e *Elector) awaitFallbackEnd(term, index uint64, down <-chan struct{}) boo
 // this node helps no other node to lead: it sends no vote, no yes to a poll and no acknowledgement.
 // Fallback is refused during the startup silence, while another node may have a lease, while this node
 // abstains, and shortly after a vote, which may have completed a quorum.
-func (e *State) enterFallback(now time.Time) bool {
+func (s *State) enterFallback(now time.Time) bool {
 	switch {
-	case e.inFallback:
+	case s.inFallback:
 		return true
-	case now.Before(e.startedAt.Add(e.startupSilence)), e.otherMayHaveLease(now), now.Before(e.abstainsUntil),
-		!e.lastVote.IsZero() && now.Before(e.lastVote.Add(2*e.HB)):
+	case now.Before(s.startedAt.Add(s.startupSilence)), s.otherMayHaveLease(now), now.Before(s.abstainsUntil),
+		!s.lastVote.IsZero() && now.Before(s.lastVote.Add(2*s.HB)):
 		return false
 	}
-	e.inFallback = true
+	s.inFallback = true
 	return true
 }
 
 // leaveFallback ends fallback: this node has released the address or has a regular lease.
-func (e *State) leaveFallback() { e.inFallback = false }
+func (s *State) leaveFallback() { s.inFallback = false }

@@ -18,17 +18,17 @@ type candidacy struct {
 
 // candidacyReason returns the reason for a candidacy that starts now. It is called with mu held.
 func (e *Elector) candidacyReason() string {
-	r := e.State
+	s := e.State
 	switch {
-	case r.leaderTerm == 0:
+	case s.leaderTerm == 0:
 		return ChangeStart
-	case r.releasedTerm >= r.leaderTerm && e.candidacy.transferReason != "":
+	case s.releasedTerm >= s.leaderTerm && e.candidacy.transferReason != "":
 		return e.candidacy.transferReason
-	case r.releasedTerm >= r.leaderTerm && e.candidacy.byGuard:
+	case s.releasedTerm >= s.leaderTerm && e.candidacy.byGuard:
 		return ChangeGuard
-	case r.releasedTerm >= r.leaderTerm:
+	case s.releasedTerm >= s.leaderTerm:
 		return ChangeReleased
-	case r.deadTerm >= r.leaderTerm:
+	case s.deadTerm >= s.leaderTerm:
 		return ChangeDead
 	}
 	return ChangeTimeout

@@ -30,8 +30,8 @@ type ack struct {
 }
 
 // recordAck records that a voter has acknowledged, in the given term, a request sent at sent.
-func (e *State) recordAck(id string, term uint64, sent time.Time) {
-	e.updatePeer(id, func(p *Peer) {
+func (s *State) recordAck(id string, term uint64, sent time.Time) {
+	s.updatePeer(id, func(p *Peer) {
 		if p.ack.term < term || (p.ack.term == term && sent.After(p.ack.sent)) {
 			p.ack = ack{term, sent}
 		}
@@ -41,52 +41,52 @@ func (e *State) recordAck(id string, term uint64, sent time.Time) {
 // renewLease extends this node's lease and returns it. The lease runs from the newest send time
 // that a quorum has acknowledged, for half of the shortest heartbeat timeout among the voters. self
 // must be raft's leader in term; voters come from raft's latest configuration.
-func (e *State) renewLease(now time.Time, self string, term uint64, voters []string) Lease {
-	if term <= e.releasedTerm || (term == e.ownLease.Term && e.ownLease.Transferring) {
-		return e.ownLease // a released or transferred lease is never renewed in the same term
+func (s *State) renewLease(now time.Time, self string, term uint64, voters []string) Lease {
+	if term <= s.releasedTerm || (term == s.ownLease.Term && s.ownLease.Transferring) {
+		return s.ownLease // a released or transferred lease is never renewed in the same term
 	}
-	length, sent := e.HB, make([]time.Time, 0, len(voters))
+	length, sent := s.HB, make([]time.Time, 0, len(voters))
 	for _, id := range voters {
-		switch a := e.peers[id].ack; {
+		switch a := s.peers[id].ack; {
 		case id == self:
 			sent = append(sent, now)
 		case a.term == term:
 			sent = append(sent, a.sent)
-			length = min(length, e.ackTimeout(now, id, a.sent))
+			length = min(length, s.ackTimeout(now, id, a.sent))
 		default:
-			length = min(length, e.timeoutOf(id))
+			length = min(length, s.timeoutOf(id))
 		}
 	}
 	quorum := Quorum(len(voters))
 	if len(voters) == 0 || len(sent) < quorum {
-		return e.ownLease
+		return s.ownLease
 	}
 	slices.SortFunc(sent, func(a, b time.Time) int { return b.Compare(a) })
-	until := sent[quorum-1].Add(e.leaseLength(length))
-	if e.ownLease.Term != term {
-		e.ownLease = Lease{Term: term}
+	until := sent[quorum-1].Add(s.leaseLength(length))
+	if s.ownLease.Term != term {
+		s.ownLease = Lease{Term: term}
 	}
-	if until.After(e.ownLease.Until) && now.Before(until) {
-		e.ownLease.Until = until
+	if until.After(s.ownLease.Until) && now.Before(until) {
+		s.ownLease.Until = until
 	}
-	return e.ownLease
+	return s.ownLease
 }
 
 // leaseLength returns the lease length for a heartbeat timeout: half of it, except in tests.
-func (e *State) leaseLength(hb time.Duration) time.Duration {
+func (s *State) leaseLength(hb time.Duration) time.Duration {
 	switch {
-	case e.TestLease > 0:
-		return e.TestLease
-	case e.TestFullLease:
+	case s.TestLease > 0:
+		return s.TestLease
+	case s.TestFullLease:
 		return hb
 	}
 	return hb / 2
 }
 
 // lease returns this node's lease with Valid evaluated at now. leads and term are raft's state.
-func (e *State) lease(now time.Time, leads bool, term uint64) Lease {
-	l := e.ownLease
-	l.Valid = leads && l.Term == term && l.Term > e.releasedTerm && !l.Transferring && now.Before(l.Until)
+func (s *State) lease(now time.Time, leads bool, term uint64) Lease {
+	l := s.ownLease
+	l.Valid = leads && l.Term == term && l.Term > s.releasedTerm && !l.Transferring && now.Before(l.Until)
 	if !leads || l.Term != term {
 		l.Transferring = false
 	}

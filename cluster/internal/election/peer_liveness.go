@@ -155,11 +155,11 @@ func (e *Elector) RecordExit(h transport.Hello, how ProcessState) {
 
 // makeRoomFor evicts the non-voter that was heard least recently if the table has no place for id.
 // Voters are kept: the lease depends on the timeout that a voter has reported.
-func (e *State) makeRoomFor(id string, voters []string) {
-	ident.MakeRoom(e.peers, id, func(a, b string) int {
+func (s *State) makeRoomFor(id string, voters []string) {
+	ident.MakeRoom(s.peers, id, func(a, b string) int {
 		// A node that is no voter has the index -1, and so is evicted before any voter.
 		byVote := cmp.Compare(slices.Index(voters, a), slices.Index(voters, b))
-		return cmp.Or(byVote, e.peers[a].recordedAt.Compare(e.peers[b].recordedAt))
+		return cmp.Or(byVote, s.peers[a].recordedAt.Compare(s.peers[b].recordedAt))
 	})
 }
 

@@ -55,13 +55,13 @@ func (e *Elector) AwaitRelease(ctx context.Context, term uint64, until time.Time
 
 // onRelease records that the leader of a term has released the address. Unless it named another
 // successor, this node may start an election at once.
-func (e *State) onRelease(now time.Time, term uint64, successor, self string) {
-	if term <= e.releasedTerm {
+func (s *State) onRelease(now time.Time, term uint64, successor, self string) {
+	if term <= s.releasedTerm {
 		return
 	}
-	e.releasedTerm = term
-	e.maySucceed = successor == "" || successor == self
-	if e.leaderTerm <= term && e.maySucceed {
-		e.silenceStart = earlier(e.silenceStart, now.Add(-e.HB))
+	s.releasedTerm = term
+	s.maySucceed = successor == "" || successor == self
+	if s.leaderTerm <= term && s.maySucceed {
+		s.silenceStart = earlier(s.silenceStart, now.Add(-s.HB))
 	}
 }

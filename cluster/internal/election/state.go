@@ -56,10 +56,10 @@ func newState(now time.Time, hb, quiet time.Duration) *State {
 }
 
 // updatePeer changes the record of a peer.
-func (e *State) updatePeer(id string, change func(*Peer)) {
-	p := e.peers[id]
+func (s *State) updatePeer(id string, change func(*Peer)) {
+	p := s.peers[id]
 	change(&p)
-	e.peers[id] = p
+	s.peers[id] = p
 }
 
 func later(a, b time.Time) time.Time {

@@ -43,13 +43,13 @@ func (k *knownTimeouts) add(hb time.Duration) {
 }
 
 // setTimeout changes this node's timeout. Peers learn it from the next report.
-func (e *State) setTimeout(hb time.Duration) {
-	if hb == e.HB {
+func (s *State) setTimeout(hb time.Duration) {
+	if hb == s.HB {
 		return
 	}
-	e.HB, e.change = hb, e.change+1
-	e.ownTimeouts.add(hb)
-	for _, p := range e.peers {
+	s.HB, s.change = hb, s.change+1
+	s.ownTimeouts.add(hb)
+	for _, p := range s.peers {
 		if p.confirmed != nil {
 			p.confirmed.add(hb)
 		}
@@ -58,65 +58,65 @@ func (e *State) setTimeout(hb time.Duration) {
 
 // recordConfirmation records that a peer process has accepted this node's current timeout. It ignores a
 // confirmation with another change number.
-func (e *State) recordConfirmation(id string, process ident.ID, change uint64) {
-	if change == e.change {
-		e.updatePeer(id, func(p *Peer) { p.confirmed = &knownTimeouts{process, e.HB, e.HB} })
+func (s *State) recordConfirmation(id string, process ident.ID, change uint64) {
+	if change == s.change {
+		s.updatePeer(id, func(p *Peer) { p.confirmed = &knownTimeouts{process, s.HB, s.HB} })
 	}
 }
 
 // dropStaleConfirmation forgets a confirmation that came from an earlier process of the node.
-func (e *State) dropStaleConfirmation(id string, process ident.ID) {
-	if c := e.peers[id].confirmed; c != nil && c.process != process {
-		e.updatePeer(id, func(p *Peer) { p.confirmed = nil })
+func (s *State) dropStaleConfirmation(id string, process ident.ID) {
+	if c := s.peers[id].confirmed; c != nil && c.process != process {
+		s.updatePeer(id, func(p *Peer) { p.confirmed = nil })
 	}
 }
 
 // timeoutsKnownTo returns the range of this node's timeouts that the peer may be assuming.
-func (e *State) timeoutsKnownTo(id string) *knownTimeouts {
-	if k := e.peers[id].confirmed; k != nil {
+func (s *State) timeoutsKnownTo(id string) *knownTimeouts {
+	if k := s.peers[id].confirmed; k != nil {
 		return k
 	}
-	return &e.ownTimeouts
+	return &s.ownTimeouts
 }
 
 // promiseTo returns how long this node must not vote after acknowledging a request from leader: the
 // longest timeout that the leader may be assuming for it.
-func (e *State) promiseTo(leader string) time.Duration { return e.timeoutsKnownTo(leader).greatest }
+func (s *State) promiseTo(leader string) time.Duration { return s.timeoutsKnownTo(leader).greatest }
 
 // pairTimeout returns the timeout for fallback decisions in a two-node cluster. The holder uses the
 // shortest timeout that either node may assume; the node that would take over uses the longer of the
 // two nodes' current timeouts.
-func (e *State) pairTimeout(other string, holds bool) time.Duration {
+func (s *State) pairTimeout(other string, holds bool) time.Duration {
 	if holds {
-		return min(e.timeoutsKnownTo(other).least, e.timeoutOf(other))
+		return min(s.timeoutsKnownTo(other).least, s.timeoutOf(other))
 	}
-	return max(e.HB, e.timeoutOf(other))
+	return max(s.HB, s.timeoutOf(other))
 }
 
 // recordTiming notes the timeout in a report, and reports whether it is the latest one.
-func (e *State) recordTiming(now time.Time, id string, process ident.ID, t Timing) bool {
-	if was := e.peers[id].timeout; was.process == process && t.Change < was.change {
+func (s *State) recordTiming(now time.Time, id string, process ident.ID, t Timing) bool {
+	if was := s.peers[id].timeout; was.process == process && t.Change < was.change {
 		return false
 	}
-	e.recordTimeout(now, id, process, t)
+	s.recordTimeout(now, id, process, t)
 	return true
 }
 
 // recordHello notes the timeout in a hello. It does not replace a timeout that the same process has
 // sent in a report, which is newer.
-func (e *State) recordHello(now time.Time, id string, process ident.ID, hb time.Duration) {
-	if was := e.peers[id].timeout; was.process.IsZero() || was.process != process {
-		e.recordTimeout(now, id, ident.ID{}, Timing{Heartbeat: hb, Raft: hb})
+func (s *State) recordHello(now time.Time, id string, process ident.ID, hb time.Duration) {
+	if was := s.peers[id].timeout; was.process.IsZero() || was.process != process {
+		s.recordTimeout(now, id, ident.ID{}, Timing{Heartbeat: hb, Raft: hb})
 	}
 }
 
 // recordTimeout records a peer's timeout. An increase applies only to requests sent from now on:
 // the peer's earlier acknowledgements promised only the shorter timeout.
-func (e *State) recordTimeout(now time.Time, id string, process ident.ID, t Timing) {
-	e.updatePeer(id, func(p *Peer) {
+func (s *State) recordTimeout(now time.Time, id string, process ident.ID, t Timing) {
+	s.updatePeer(id, func(p *Peer) {
 		k := &p.timeout
 		if was := k.hb; was > 0 && t.Heartbeat > was {
-			if now.Before(k.longerSince.Add(e.leaseLength(was))) {
+			if now.Before(k.longerSince.Add(s.leaseLength(was))) {
 				was = min(was, k.before) // an acknowledgement from before the timeout's last increase may still count
 			}
 			k.longerSince = now
@@ -131,27 +131,27 @@ func (e *State) recordTimeout(now time.Time, id string, process ident.ID, t Timi
 
 // ackTimeout returns the peer's heartbeat timeout that applies to its acknowledgement of a request
 // sent at sent: the old, shorter one if the request predates an increase.
-func (e *State) ackTimeout(now time.Time, id string, sent time.Time) time.Duration {
-	hb, reported := e.timeoutOf(id), e.peers[id].timeout
-	if sent.Before(reported.longerSince) && now.Before(sent.Add(e.leaseLength(hb))) {
+func (s *State) ackTimeout(now time.Time, id string, sent time.Time) time.Duration {
+	hb, reported := s.timeoutOf(id), s.peers[id].timeout
+	if sent.Before(reported.longerSince) && now.Before(sent.Add(s.leaseLength(hb))) {
 		return min(hb, reported.before)
 	}
 	return hb
 }
 
 // timeoutOf returns a peer's heartbeat timeout, or this node's while that is unknown.
-func (e *State) timeoutOf(id string) time.Duration { return cmp.Or(e.peers[id].timeout.hb, e.HB) }
+func (s *State) timeoutOf(id string) time.Duration { return cmp.Or(s.peers[id].timeout.hb, s.HB) }
 
 // MinTimeout is the shortest heartbeat timeout: below it, scheduler pauses would cause elections.
 const MinTimeout = 100 * time.Millisecond
 
 // shortestTimeout returns the timeout that determines the heartbeat interval: the shortest among the
 // voters' own timeouts and those of the other voters' raft instances, but at least MinTimeout.
-func (e *State) shortestTimeout(voters []string) time.Duration {
-	hb := e.HB
+func (s *State) shortestTimeout(voters []string) time.Duration {
+	hb := s.HB
 	for _, id := range voters {
-		hb = min(hb, e.timeoutOf(id))
-		if raft := e.peers[id].timeout.raft; raft > 0 {
+		hb = min(hb, s.timeoutOf(id))
+		if raft := s.peers[id].timeout.raft; raft > 0 {
 			hb = min(hb, raft)
 		}
 	}

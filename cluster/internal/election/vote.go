@@ -52,90 +52,90 @@ func (t *Transport) handleVote(rpc raft.RPC, candidate string) {
 }
 
 // voteAllowedAt returns the earliest time at which this node may vote, including for itself.
-func (e *State) voteAllowedAt() time.Time {
-	at := e.startedAt.Add(e.startupSilence)
-	if e.ownLease.Term > e.releasedTerm {
-		at = later(at, e.ownLease.Until)
+func (s *State) voteAllowedAt() time.Time {
+	at := s.startedAt.Add(s.startupSilence)
+	if s.ownLease.Term > s.releasedTerm {
+		at = later(at, s.ownLease.Until)
 	}
-	if e.releasedTerm < e.leaderTerm {
-		silent := e.silentUntil
-		if e.deadTerm >= e.leaderTerm {
-			silent = earlier(silent, e.leaseUntil)
+	if s.releasedTerm < s.leaderTerm {
+		silent := s.silentUntil
+		if s.deadTerm >= s.leaderTerm {
+			silent = earlier(silent, s.leaseUntil)
 		}
-		if e.TestForgetful {
-			silent = e.lastContact.Add(e.HB)
+		if s.TestForgetful {
+			silent = s.lastContact.Add(s.HB)
 		}
 		at = later(at, silent)
 	}
-	if e.TestNoVoteRule {
-		return e.startedAt
+	if s.TestNoVoteRule {
+		return s.startedAt
 	}
 	return at
 }
 
 // answerPoll reports whether this voter says yes to a poll, and records the promise. better means
 // that this node outranks the polling one.
-func (e *State) answerPoll(now time.Time, to string, better bool) bool {
+func (s *State) answerPoll(now time.Time, to string, better bool) bool {
 	switch {
-	case e.inFallback, now.Before(e.voteAllowedAt()),
-		e.promisedTo != to && now.Before(e.promisedUntil),
-		e.polling && better:
+	case s.inFallback, now.Before(s.voteAllowedAt()),
+		s.promisedTo != to && now.Before(s.promisedUntil),
+		s.polling && better:
 		return false
 	}
-	e.promisedTo, e.promisedUntil, e.lastVote = to, now.Add(PromiseTime), now
+	s.promisedTo, s.promisedUntil, s.lastVote = to, now.Add(PromiseTime), now
 	return true
 }
 
 // recordVote reports whether a vote may be sent, and if so records it.
-func (e *State) recordVote(now time.Time) bool {
-	if e.inFallback || now.Before(e.voteAllowedAt()) {
+func (s *State) recordVote(now time.Time) bool {
+	if s.inFallback || now.Before(s.voteAllowedAt()) {
 		return false
 	}
-	e.lastVote = now
-	e.restartTimer(now)
+	s.lastVote = now
+	s.restartTimer(now)
 	return true
 }
 
 // clearPromise cancels the last yes to a poll and the last pre-vote grant.
-func (e *State) clearPromise() {
-	e.promisedTo, e.promisedUntil, e.preVotes.grantedUntil = "", time.Time{}, time.Time{}
+func (s *State) clearPromise() {
+	s.promisedTo, s.promisedUntil, s.preVotes.grantedUntil = "", time.Time{}, time.Time{}
 }
 
 // maxLease returns the longest lease that a leader can derive from an acknowledgement, plus a margin
 // for clock drift. promise is how long this node does not vote after the acknowledgement.
-func (e *State) maxLease(promise time.Duration) time.Duration {
-	return e.leaseLength(promise) + promise/40 + time.Millisecond
+func (s *State) maxLease(promise time.Duration) time.Duration {
+	return s.leaseLength(promise) + promise/40 + time.Millisecond
 }
 
 // onLeaderContact records a request from a leader and reports whether raft may answer it, which it
 // may not during fallback. A request from a term older than raft's current one is not recorded,
 // because raft will not acknowledge it.
-func (e *State) onLeaderContact(now time.Time, from string, term, current uint64) bool {
-	if e.inFallback {
+func (s *State) onLeaderContact(now time.Time, from string, term, current uint64) bool {
+	if s.inFallback {
 		return false
 	}
 	if term < current {
 		return true
 	}
-	if term > e.leaderTerm {
-		e.clearPromise() // this node's yes to a poll or pre-vote was for an election that is now over
-		e.silentUntil, e.leaseUntil = time.Time{}, time.Time{}
+	if term > s.leaderTerm {
+		s.clearPromise() // this node's yes to a poll or pre-vote was for an election that is now over
+		s.silentUntil, s.leaseUntil = time.Time{}, time.Time{}
 	}
-	e.lastContact = now
-	e.leaderTerm = term
-	e.leader = from
-	promise := e.promiseTo(from)
-	e.silentUntil, e.leaseUntil = later(e.silentUntil, now.Add(promise)), later(e.leaseUntil, now.Add(e.maxLease(promise)))
-	if term <= e.releasedTerm && e.maySucceed {
+	s.lastContact = now
+	s.leaderTerm = term
+	s.leader = from
+	promise := s.promiseTo(from)
+	s.silentUntil, s.leaseUntil = later(s.silentUntil, now.Add(promise)), later(s.leaseUntil, now.Add(s.maxLease(promise)))
+	if term <= s.releasedTerm && s.maySucceed {
 		return true // the old leader still sends, but has released the addresses of that term
 	}
-	e.silenceStart = now
+	s.silenceStart = now
 	return true
 }
 
 // otherMayHaveLease reports whether another node may still have a valid lease.
-func (e *State) otherMayHaveLease(now time.Time) bool {
-	return e.leaderTerm > e.releasedTerm && now.Before(e.leaseUntil)
+func (s *State) otherMayHaveLease(now time.Time) bool {
+	return s.leaderTerm > s.releasedTerm && now.Before(s.leaseUntil)
 }
 
 // await blocks until remaining, which is called with mu held, returns no more time to wait. It calls
