@@ -112,7 +112,8 @@ func aclOps(s *Statement, e *environment) ([]state.Op, error) {
 func (s *Statement) entryOp() (state.Op, error) {
 	entry, err := parseEntry(s.texts(1))
 	if name := s.List().Name; name != "" {
-		// The name is a part of its line, which the operation would keep alive.
+		// The name is a substring of its line. Interning it keeps the operation from retaining the whole
+		// line.
 		return state.AppendNamedACL{Name: unique.Make(name).Value(), Entry: entry}, err
 	}
 	return state.AppendACL{List: s.List().Number, Entry: entry}, err
@@ -125,7 +126,7 @@ func clearList(l state.List) state.Op {
 	return state.ClearACL{List: l.Number}
 }
 
-// aclReply shows a list, in lines that a file takes.
+// aclReply prints a list as `acl` lines that are valid in a file.
 func aclReply(s *Statement, v *state.View, _ *Local) string {
 	if s.No || len(s.Args) != 1 {
 		return ""
@@ -196,7 +197,7 @@ func clearLists(statements []Statement) []state.Op {
 	return ops
 }
 
-// listPosition is where a list is written.
+// listPosition returns the key of an access list in checks.positions.
 func listPosition(l state.List) position {
 	if l.Name != "" {
 		return position{word: "acl " + l.Name}

@@ -13,14 +13,16 @@ import (
 // report errors for.
 const statementsPerList = maxErrors
 
-// listReading is what the files have added to an access list since they last emptied it.
+// listReading tracks the entries that the files have added to an access list since they last emptied
+// it.
 type listReading struct {
 	entries int
 	carrier int // index of the list's last statement
 }
 
-// countEntry takes the newest statement, which is about an access list. It stops at an entry that the
-// state would refuse, so that a list that is too long costs no more than a permitted one.
+// countEntry counts the newest statement, an `acl` line, towards its list. Beyond statementsPerList, it
+// moves the entry into the list's last statement. Beyond state.MaxACLEntries, it stops the parser, so
+// that an oversized list costs no more memory than a permitted one.
 func (f *fileParser) countEntry() {
 	newest := len(f.statements) - 1
 	s := &f.statements[newest]

@@ -12,7 +12,8 @@ func (s *Statement) RemovesEntry() bool {
 	return s.context == InControl && s.Keyword.Name == "acl" && len(s.Args) > 1 && s.Args[1].Text == "remove"
 }
 
-// removeEntryOps removes an entry; without permit or deny, both.
+// removeEntryOps returns the operations that remove an entry. If the command names neither permit nor
+// deny, it removes both kinds of entry for the address.
 func removeEntryOps(s *Statement, v *state.View) (ops []state.Op, _ error) {
 	verbs, who := []string{"permit", "deny"}, s.texts(2)
 	if len(who) > 0 && (who[0] == "permit" || who[0] == "deny") {

@@ -16,7 +16,7 @@ import (
 // value means ARP and neighbour discovery.
 type Announce struct {
 	Table   int    // the kernel's routing table that gets a host route
-	Program string // tells a cloud provider
+	Program string // the program that announces the addresses, for example to a cloud provider
 }
 
 // ByARP reports whether the addresses are announced by ARP and neighbour discovery.
@@ -167,7 +167,8 @@ func (l *Local) RoutesUntracked() bool {
 		!slices.ContainsFunc(l.Tracking.Tracks, func(t Track) bool { return t.Link == "" && t.Address == "" })
 }
 
-// announce refuses what is safe, or works at all, only with ARP.
+// announce checks `announce route` and `announce exec`. It refuses the settings that work, or are safe,
+// only with ARP.
 func (c *checks) announce() {
 	l, at := &c.Local, position{word: "announce"}
 	if l.Announce.ByARP() {

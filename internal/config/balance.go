@@ -7,8 +7,8 @@ import (
 	"pen/state"
 )
 
-// `balance` and `sticky` are no settings of their own. Each sets all the switches that it stands for,
-// so none of these can override it unnoticed.
+// `balance` and `sticky` store nothing of their own. Each sets all the older options that it stands
+// for, listed in spelledBy, so that an earlier value of one of them cannot silently override it.
 
 var balanceKeyword = Keyword{
 	Name: "balance", Kind: KindReplicated, PerService: true, NotOriginal: true,
@@ -76,7 +76,7 @@ func balanceOps(s *Statement, e *environment) ([]state.Op, error) {
 	case method == "hash":
 		hash = state.HashOn
 	case method == "weighted_roundrobin":
-		turns = state.WeightedSticky // which leaves stickiness to roundrobin
+		turns = state.WeightedSticky // with this value, the option roundrobin alone decides about stickiness
 	}
 	ops := []state.Op{
 		set(s, state.OptHash, state.Int(int(hash))),
@@ -86,7 +86,7 @@ func balanceOps(s *Statement, e *environment) ([]state.Op, error) {
 	for _, o := range []state.Option{state.OptLeastConn, state.OptWeight, state.OptPrio} {
 		ops = append(ops, set(s, o, state.Bool(method == o.String())))
 	}
-	if e.draft.service(s.Service).turns == state.WeightedOn { // it also meant sticky off
+	if e.draft.service(s.Service).turns == state.WeightedOn { // WeightedOn implied sticky off, which must remain
 		ops = append(ops, set(s, state.OptRoundRobin, state.Bool(true)))
 	}
 	return ops, nil

@@ -59,7 +59,7 @@ func checkBan(s *Statement) *Error {
 }
 
 func banOps(s *Statement, _ *environment) ([]state.Op, error) {
-	now := time.Now() // the environment has the state's time
+	now := time.Now() // wall-clock time, whereas the environment has the state's clock
 	ban := state.Ban{Prefix: s.BanPrefix(), Until: state.Forever}
 	if len(s.Args) > 1 {
 		ban.Until = state.At(now.Add(time.Duration(s.Args[1].Int) * time.Minute))

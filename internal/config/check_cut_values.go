@@ -2,7 +2,8 @@ package config
 
 import "strings"
 
-// hashSpellings has the keywords whose value is free text, and how each gets a word with a leading #.
+// hashSpellings maps each keyword whose value is free text to advice on how to write a word that begins
+// with #, which would otherwise start a comment.
 var hashSpellings = map[string]string{
 	"respond": `write \x23 for the #`,
 	"health":  `write \x23 for the #`,

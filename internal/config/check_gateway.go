@@ -8,7 +8,8 @@ func (m Membership) ReliesOnOneGateway() bool {
 	return m.Fallback() && len(m.VIPs) > 0 && m.Gateway != "none" && len(strings.Fields(m.Gateway)) < 2
 }
 
-// SuggestGateways recommends two gateways to a pair, through a function like Draft.Comment.
+// SuggestGateways writes comment lines that advise a two-node cluster to name two gateways. comment is
+// a function such as Draft.Comment.
 func SuggestGateways(comment func(service, text string)) {
 	comment("", "While one node is off, the other serves only as long as a gateway answers.")
 	comment("", "To outlast a restart of the router, also name another machine on the same switch:")

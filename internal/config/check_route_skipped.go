@@ -60,8 +60,9 @@ func (c *checks) worstSkip(s *state.Service, ours []parsedRoute, to *state.Servi
 	return worst
 }
 
-// skips reports whether r, a route of from, takes requests for which its target has the route other. It
-// returns their pattern. Requests that from names by a route of their own go where they are meant to.
+// skips reports whether r, a route of the service `from`, takes requests that its target would send on
+// by the route `other`, and returns the pattern of those requests. Requests for which `from` has an
+// explicit route do not count.
 func (r *parsedRoute) skips(other *parsedRoute, from, to *state.Service) (pattern string, _ bool) {
 	name := other.name
 	theirs, reaches := r.asSent(other.path)

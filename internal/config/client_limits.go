@@ -2,7 +2,8 @@ package config
 
 import "pen/state"
 
-// clientLimitKeywords limit the connections and the requests of each client, and say who that is.
+// clientLimitKeywords limit the connections and requests of each client, and define how a client is
+// identified.
 var clientLimitKeywords = []Keyword{
 	withNone(0, notOriginal(number(state.OptClientConnMax, count(1, maxConns), "maximum number of connections or UDP flows per client"))),
 	parsedKeyword(state.OptClientRate, true, "maximum rate of new connections per client",

@@ -120,8 +120,8 @@ var clusterKeywords = []Keyword{
 	runAsKeyword("notify_run_as", "the program of notify", func(l *Local) *string { return &l.NotifyRunAs }),
 }
 
-// maxGateways is how many addresses `gateway` takes. When one falls silent all are asked at once,
-// and some switches rate-limit ARP.
+// maxGateways is the most addresses that `gateway` accepts. When one gateway stops answering, all are
+// probed at once, and some switches rate-limit ARP.
 const maxGateways = 4
 
 func setGateway(s *Statement, l *Local) {

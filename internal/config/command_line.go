@@ -152,7 +152,7 @@ func (a *arguments) positionals() {
 	words := a.words
 	if len(words) > 0 && !a.listens() {
 		a.Listen = words[0]
-		if a.Init { // it writes a file, which may have brackets
+		if a.Init { // --init writes a file, where an address may be in brackets
 			a.Listen = withoutBrackets(a.Listen)
 		}
 		a.positional = append(a.positional, a.newStatement("listen", false, Value{Text: a.Listen}))
@@ -256,7 +256,7 @@ func (a *arguments) command(text string) {
 	}
 }
 
-// checkCommand warns of what the control port would refuse, or read differently.
+// checkCommand warns about a -O command that strict parsing would refuse, or read as another value.
 func (a *arguments) checkCommand(text string, s *Statement) {
 	if !s.No && s.Keyword.reply != nil && len(s.Args) == s.Keyword.subjectArgs {
 		return // a query

@@ -17,8 +17,9 @@ func takesList(words []field) bool {
 	return k != nil && slices.ContainsFunc(k.Args, func(a Arg) bool { return a.list })
 }
 
-// join collects the lines of a statement. It returns the statement at its last line, with the
-// position set back to its first, and nothing before that.
+// join collects the lines of a continued statement. It returns "" until the last line, and then the
+// whole statement, with the parser's position set back to the first line. Any other line is returned
+// unchanged.
 func (f *fileParser) join(line string, endOfFile bool) string {
 	words := fileWords(line)
 	continues := len(words) > 0 && words[len(words)-1].text == `\`
@@ -42,7 +43,8 @@ func (f *fileParser) join(line string, endOfFile bool) string {
 	return ""
 }
 
-// wrapped returns a statement as a file has it: a list that is too long gets a line for each item.
+// wrapped formats a statement for a file. A list that exceeds MaxLine gets a continued line for each
+// item.
 func wrapped(statement string) string {
 	if len(statement) <= MaxLine || !takesList(fields(statement, " ")) {
 		return statement

@@ -102,7 +102,7 @@ func modeReply(s *Statement, v *state.View, _ *Local) string {
 	return strings.Join(modes, " ") + "\n"
 }
 
-// mode is a flag as the language writes it.
+// mode formats a boolean setting as "word" or "no word".
 func mode(word string, on bool) string {
 	if on {
 		return word

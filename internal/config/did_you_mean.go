@@ -33,8 +33,8 @@ func (r *parser) word(w field, no bool) *Keyword {
 	return keyword
 }
 
-// UnknownCommand says that word is no command of the control port nor one of others, and what was
-// probably meant.
+// UnknownCommand returns the error message for a word that is neither a control command nor among
+// others, with a suggestion if there is one.
 func UnknownCommand(word string, others []string) string {
 	text := fmt.Sprintf("%sunknown command %q", errorMark, word)
 	if advice := foreignWords[word]; advice != "" {
@@ -56,7 +56,8 @@ func (r *parser) isPunctuatedKeyword(text string) bool {
 	return len(parts) > 0 && parts[0] != text && lookup(strings.ToLower(parts[0]), r.context) != nil
 }
 
-// names are the words that may stand here.
+// names returns the keywords that are allowed in the parser's context; if no is set, only those with a
+// `no` form.
 func (r *parser) names(no bool) []string {
 	var all []string
 	for _, k := range table {
@@ -114,7 +115,7 @@ var serverKeySynonyms = map[string]string{
 	"kill": "close", "shutdown": "close",
 }
 
-// suggestKey is what was probably meant.
+// suggestKey returns the key among keys that an unknown key probably stands for, or "".
 func suggestKey(key string, keys []string) string {
 	other := serverKeySynonyms[key]
 	if first, _, _ := strings.Cut(other, " "); slices.Contains(keys, first) {

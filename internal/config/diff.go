@@ -132,10 +132,10 @@ func serviceLines(s *state.Service) (all []settingLine) {
 		if what == "server" || what == "discover" || what == "route" {
 			what += " " + words[1]
 		}
-		if what == "error_page" && len(words) > 1 && words[1] != "503" { // as the options are named
+		if what == "error_page" && len(words) > 1 && words[1] != "503" { // the option for 503 has no status in its name
 			what += " " + words[1]
 		}
-		if what == "balance" { // the line of a key
+		if what == "balance" { // Write saves `balance` only for a hash key
 			what = state.OptHashKey.String()
 		}
 		if what == "health_header" {

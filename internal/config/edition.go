@@ -21,7 +21,8 @@ var editionKeyword = Keyword{
 	Help: "use the recommended defaults, and refuse access and TLS lines that have no effect",
 }
 
-// rulesAgainstForgery are for the headers that applications prefer to X-Forwarded-For.
+// rulesAgainstForgery overwrite or remove the forwarding headers that clients could forge, and that
+// applications often trust more than X-Forwarded-For.
 var rulesAgainstForgery = []state.HeaderRule{
 	{Action: state.HeaderSet, Name: "X-Real-IP", Value: "$client"},
 	{Action: state.HeaderRemove, Name: "X-Forwarded-Host"},
@@ -46,8 +47,8 @@ func HasEdition(path string) bool {
 	return editionOf(start.Statements) != nil
 }
 
-// FirstNewForm returns the first statement that versions before 1.6.0 cannot read although they can
-// serve its settings, so that no state level keeps it from them; nil if there is none.
+// FirstNewForm returns the first statement whose syntax versions before 1.6.0 cannot read, or nil.
+// These versions can serve its settings, so the state level does not reveal the problem.
 func FirstNewForm(statements []Statement) *Statement {
 	for i := range statements {
 		if s := &statements[i]; s.isEdition() || s.newForm {
@@ -59,8 +60,9 @@ func FirstNewForm(statements []Statement) *Statement {
 
 const editionBelongsOnTop = "edition applies to all services: put it at the top of the main file"
 
-// placeEdition refuses an edition below a service: it would seem to be about that service, or let an
-// included file change the meaning of the others. Such a file may repeat it.
+// placeEdition refuses a first `edition` line below a service or `defaults`. There it would seem to
+// apply to that service only, or let an included file change the meaning of the other files. Repeating
+// the edition is allowed anywhere.
 func (f *fileParser) placeEdition(s *Statement) {
 	if !f.hasEdition && (f.defaults.open || len(f.defaults.begun) > 0) {
 		f.addError(&Error{Pos: s.Pos, What: editionBelongsOnTop})
@@ -120,7 +122,8 @@ func (p *Plan) impliedOps(from Planner, statements []Statement) (ops []state.Op)
 				imply(s.Name, state.OptOnDownAfter, 30)
 			}
 		}
-		// Another http_forwarded passes on what a proxy in front sends.
+		// The header rules are only for services that replace the forwarding headers. Other values of
+		// http_forwarded pass on what a proxy in front sends.
 		if s.Listen.Text == "" || !s.HTTP.Heads || !connects(s) || !s.HTTP.Forwarded.Replaces() {
 			continue
 		}

@@ -24,7 +24,7 @@ func errorPageOps(s *Statement, e *environment) (ops []state.Op, _ error) {
 		case s.namesPage(page):
 			ops = append(ops, set(s, page.Option, state.Text(s.file())))
 		case !s.No:
-		case page.Option == state.OptErrorPage, e.draft.service(s.Service).pages[i]: // the other options need a state level
+		case page.Option == state.OptErrorPage, e.draft.service(s.Service).pages[i]: // clear other pages only if set, since their options need a state level
 			ops = append(ops, set(s, page.Option, state.Text("")))
 		}
 	}
@@ -53,7 +53,7 @@ func (s *Statement) settingNames() (names []string) {
 	return names
 }
 
-// setPages says for each of state.ErrorPages whether a service has it.
+// setPages says for each of state.ErrorPages whether a service has set a file for it.
 type setPages [len(state.ErrorPages)]bool
 
 func pagesOf(s *state.Settings) (has setPages) {

@@ -45,7 +45,7 @@ type Arg struct {
 	Auto     bool     // of TypeInt: the word auto stands for 0
 	Among    []string // of TypeEnum
 	Optional bool
-	filler   bool // the word Name, which the parser supplies if the next argument comes without it
+	filler   bool // a literal word, Name, which the parser inserts if the line omits it
 	list     bool // all words that are left, which may continue on further lines of a file
 }
 
@@ -110,7 +110,7 @@ type Keyword struct {
 	namesPassword bool // see passwordFileKeyword
 }
 
-// Keywords are all words, by name.
+// Keywords returns all keywords, sorted by name.
 func Keywords() []*Keyword { return slices.Clone(table) }
 
 // Lookup returns the keyword with the given name, or nil. If the name has one meaning on the control

@@ -38,7 +38,8 @@ func number(o state.Option, arg Arg, help string) Keyword {
 	}
 }
 
-// setNumber returns the ops of a keyword that sets o to its argument, or without one only asks.
+// setNumber returns the ops function of a keyword that sets o to its argument. Without an argument, the
+// statement is a query and has no operations.
 func setNumber(o state.Option) func(*Statement, *environment) ([]state.Op, error) {
 	return func(s *Statement, _ *environment) ([]state.Op, error) {
 		if len(s.Args) == 0 {
@@ -61,9 +62,9 @@ func withMaximum(k Keyword) Keyword {
 	return k
 }
 
-// onlyGrows accepts any number at start and from a saved file, but otherwise ignores a smaller one,
-// as the original does. The default clients_max counts as the original's, which is what scripts
-// expect to raise.
+// onlyGrows makes a keyword ignore a number below the current value, as the original does. At start and
+// in a saved file, any number is accepted. While clients_max has its default, it may be lowered to the
+// original's default, because old scripts expect to raise it from there.
 func onlyGrows(o state.Option, k Keyword) Keyword {
 	ops := k.ops
 	k.ops = func(s *Statement, e *environment) ([]state.Op, error) {
@@ -224,8 +225,8 @@ func parsedKeyword(o state.Option, negatable bool, help string, parse func(strin
 	}
 }
 
-// withNone adds a `no` form to a numeric keyword, which sets the value none. The keyword then
-// replies to queries only.
+// withNone adds a `no` form to a numeric keyword. That form stores the number none, which a query shows
+// as "off". The keyword then replies to queries only.
 func withNone(none int, k Keyword) Keyword {
 	o := optionNamed(k.Name)
 	k = withNo(k, o, none)
