@@ -173,7 +173,7 @@ func (c *checks) directServer(s *state.Service, i int) {
 	}
 }
 
-// directTo reports whether an address is one that the service forwards for.
+// directTo reports whether ip is an address at which the DSR service accepts clients.
 func (c *checks) directTo(s *state.Service, ip netip.Addr) bool {
 	if s.Listen.Bare() {
 		return c.isVIP(ip)

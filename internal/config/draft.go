@@ -13,7 +13,7 @@ import (
 // added, in one block per service, with shared lines in `defaults`. To save an existing state, use
 // Write.
 type Draft struct {
-	head     []string // lines that are about no service
+	head     []string // global lines
 	services []*draftService
 }
 
@@ -24,7 +24,7 @@ type draftService struct {
 
 type draftLine struct {
 	text   string
-	shared string // the word, if it may stand in `defaults`
+	shared string // the line's keyword, if the line may move to `defaults`
 }
 
 // Add adds a line to a service, or a global line if service is empty. The line is parsed as in a
@@ -151,7 +151,7 @@ func (d *Draft) common() []string {
 	return all
 }
 
-// find returns the line that has the word, and whether there is exactly one.
+// find returns the service's line with the given keyword, and whether there is exactly one.
 func (s *draftService) find(word string) (text string, once bool) {
 	for _, l := range s.lines {
 		if l.shared != word {

@@ -26,7 +26,7 @@ func (r *parser) convertUnit(what string, a Arg, v *Value) bool {
 	if d <= 0 {
 		return true
 	}
-	step := unit // what Min and Max count
+	step := unit // the unit of a.Min and a.Max
 	if a.Type == TypeSeconds {
 		step = time.Millisecond
 	}

@@ -100,7 +100,7 @@ func (e Errors) Unwrap() []error {
 	return all
 }
 
-// orNil avoids an error interface that holds no error.
+// orNil returns e as an error, or a nil error if e is empty.
 func (e Errors) orNil() error {
 	if len(e) == 0 {
 		return nil

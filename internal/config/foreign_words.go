@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// foreignWords lead from the usual words of haproxy, nginx and keepalived to pen's. A key is a first
-// word, or a first word and a later one.
+// foreignWords maps common keywords of haproxy, nginx and keepalived to advice on what to write for
+// pen. A key is a line's first word, optionally followed by one of its later words.
 var foreignWords = map[string]string{
 	// haproxy
 	"global":            "leave it out; pen --import translates a whole file of haproxy",
@@ -90,8 +90,8 @@ var foreignWords = map[string]string{
 
 const noCompression = "pen does not compress: leave that to the servers"
 
-// pointToOurs replaces an error that another program's keyword has caused by advice on what to write
-// for pen. The errors of the line are r.errs[first:].
+// pointToOurs looks for an error that was caused by another program's keyword, and replaces it with
+// advice from foreignWords. r.errs[first:] are the errors of the current line.
 func (r *parser) pointToOurs(words []field, first int) {
 	advice := func(i int) string {
 		key := func(j int) string { return words[0].text + " " + strings.TrimSuffix(words[j].text, ";") }

@@ -10,10 +10,10 @@ import (
 	"pen/state"
 )
 
-// A check sends its password to a server, in some protocols as clear text. Whoever could choose the
-// file or the server could read any file, or the password. So both count only as the node's own file
-// has them (Local.PasswordUses), and `write` does not carry other ones into that file. The keys of ACME
-// follow the same rules.
+// A health check sends its password to a server, in some protocols as clear text. A user who could
+// choose the file could read any file, and one who could choose the server could read the password. So
+// a password is only used with the file and server that the node's own file names (Local.PasswordUses),
+// and `write` refuses to save other combinations. The keys of ACME follow the same rules.
 
 func passwordFileKeyword(o state.Option, help string) Keyword {
 	k := fileKeyword(o, "FILE", help)

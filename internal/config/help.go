@@ -77,7 +77,7 @@ func list() string {
 	return b.String()
 }
 
-// usages are the forms of the word.
+// usages returns the keyword's usage, and that of its `no` form if it has one.
 func (k *Keyword) usages() []string {
 	if k.Negatable {
 		return []string{k.Usage(), k.NoUsage()}
@@ -85,7 +85,8 @@ func (k *Keyword) usages() []string {
 	return []string{k.Usage()}
 }
 
-// short is the usage, cut where it is long.
+// short returns the usage for the list of keywords. If it exceeds 32 bytes, "..." replaces the
+// arguments.
 func (k *Keyword) short() string {
 	text := k.Usage()
 	if k.Negatable {

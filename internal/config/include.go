@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// include parses the file that a line of the file name includes, or all that its pattern matches.
+// include parses the file that the `include` statement s names, or all files that match its pattern.
+// name is the file that contains s.
 func (f *fileParser) include(s Statement, name string) {
 	expand := expandInclude
 	if f.revision != nil {

@@ -23,7 +23,7 @@ func (a *arguments) instancePaths() {
 		return
 	}
 	a.Local.File = cmp.Or(a.Local.File, name.File(instance.ConfigDir))
-	if a.Init { // it writes all statements into the file
+	if a.Init { // --init would write the implied options into the file
 		return
 	}
 	imply := func(word, path string) {

@@ -44,9 +44,11 @@ type Local struct {
 	// Programs are the health check programs named by this node's file and command line. No other
 	// program is run, whatever the replicated state says.
 	Programs []string
-	// PublicFiles is the same kind of allowlist for error pages and ACME challenge directories.
+	// PublicFiles are the error pages and ACME challenge directories that this node's file and command
+	// line name. No others are served, whatever the replicated state says.
 	PublicFiles []string
-	// PasswordUses is the same kind of allowlist for the passwords of health checks and the keys of ACME.
+	// PasswordUses are the uses of health check passwords and ACME keys that this node's file and command
+	// line name. No other use is allowed, whatever the replicated state says.
 	PasswordUses []state.PasswordUse
 
 	// StartLines holds the start-only lines (control, user, ...) that came from configuration
@@ -64,8 +66,8 @@ type Local struct {
 	Membership
 }
 
-// Membership is which cluster the node belongs to, and how. All of it matters
-// only at start.
+// Membership holds the node's cluster settings. A reload can change Peers, VIPs, Heartbeat and Preempt;
+// the others need a restart.
 type Membership struct {
 	Cluster    string // its name; empty: a standalone node
 	ClusterKey string // the file

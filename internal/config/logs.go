@@ -66,8 +66,8 @@ func setLog(field func(*Local) *string) func(*Statement, *Local) {
 	}
 }
 
-// NetworkLog reports whether a log goes to a host and not to a file: as in the
-// original, if there is a colon, and no path in front of it.
+// NetworkLog reports whether a log target is a host rather than a file. As in the original, that is so
+// if it contains a colon and does not begin with a slash.
 func NetworkLog(target string) bool {
 	return strings.Contains(target, ":") && !strings.HasPrefix(target, "/")
 }
@@ -79,7 +79,7 @@ func accessFormat(l *Local) string {
 	return accessFormats[0]
 }
 
-// logs reports logs that are misconfigured or not writable.
+// logs reports invalid or conflicting log targets.
 func (c *checks) logs() {
 	if NetworkLog(c.Local.Log) {
 		if _, port, err := net.SplitHostPort(c.Local.Log); err != nil || port == "" {

@@ -60,8 +60,8 @@ func checkAccessLog(s *Statement) *Error {
 // plainly a file.
 var fileLikeReceiver = regexp.MustCompile(`^(?:[a-z]+://|syslog:server=)?([^/\\]+:[0-9]+)$`)
 
-// accessLogLikeReceiver warns about a file whose name looks like an address, which is what the same
-// word means to `log`.
+// accessLogLikeReceiver warns about an access log whose file name looks like HOST:PORT. The operator
+// probably means a host, since `log` reads such an argument that way.
 func (c *checks) accessLogLikeReceiver() {
 	target := c.Local.AccessLog
 	if m := fileLikeReceiver.FindStringSubmatch(target); m != nil {

@@ -7,8 +7,8 @@ import (
 	"pen/internal/base/textfmt"
 )
 
-// long reads --foo-bar, --foo-bar=V and --foo-bar V, which are the words
-// foo_bar and foo_bar V.
+// long parses a long option, given without its dashes. --foo-bar stands for the line `foo_bar`, and
+// both --foo-bar=V and --foo-bar V for `foo_bar V`.
 func (a *arguments) long(arg string) {
 	name, value, given := strings.Cut(arg, "=")
 	if a.parseProgramOption(name, value, given) {

@@ -8,10 +8,10 @@ import (
 	"unicode"
 )
 
-// WordsRoff is the keywords of the file as sections of a manual page, in man's macros.
+// WordsRoff returns the configuration keywords as sections of a manual page, in man macros.
 func WordsRoff() string { return topicsRoff(false) }
 
-// CommandsRoff is the same for the commands that only ask or act.
+// CommandsRoff returns the control commands as sections of a manual page, in man macros.
 func CommandsRoff() string { return topicsRoff(true) }
 
 func topicsRoff(commands bool) string {
@@ -65,7 +65,7 @@ func roffText(markdown string) string {
 	return b.String()
 }
 
-// OptionsRoff is the letters of the command line for a manual page.
+// OptionsRoff returns the short options as a part of a manual page, in man macros.
 func OptionsRoff() string {
 	var b strings.Builder
 	for _, o := range sortedLetters() {
@@ -80,7 +80,7 @@ func OptionsRoff() string {
 	return b.String()
 }
 
-// sortedLetters are the options that do something, the small letter of a pair first.
+// sortedLetters returns the documented short options in alphabetical order, with -a before -A.
 func sortedLetters() []option {
 	var all []option
 	for _, o := range shortFlags {
@@ -99,13 +99,13 @@ func sortedLetters() []option {
 
 var lowerWord = regexp.MustCompile(`[a-z][a-z0-9_]*`)
 
-// sentence makes a line of roff of s.
+// sentence returns s as a sentence in roff: capitalized, escaped, wrapped, and with a period.
 func sentence(s string) string {
 	return wrapRoff(roff(capitalized(s))+".", " ", "") + "\n"
 }
 
-// capitalized begins s with a capital unless the first word is to be typed as it is: one with a
-// digit or an underscore.
+// capitalized capitalizes s, unless its first word has a digit or an underscore, and so is probably a
+// keyword.
 func capitalized(s string) string {
 	if !strings.ContainsAny(lowerWord.FindString(s), "0123456789_") {
 		s = strings.ToUpper(s[:1]) + s[1:]
@@ -113,9 +113,9 @@ func capitalized(s string) string {
 	return s
 }
 
-// wrapRoff breaks a line of more than 100 columns after the last of the characters in breaks that
-// fits, if there is one, and ends the part before with joint. Without a joint the line break stands
-// for the blank.
+// wrapRoff wraps a line at 100 columns. It breaks after the last character from breaks that fits, and
+// appends joint to the broken line. With an empty joint, the line break replaces the space. A line
+// without such a character stays long.
 func wrapRoff(line, breaks, joint string) string {
 	const width = 100
 	if len(line) <= width {
@@ -150,7 +150,8 @@ func asText(line string) string {
 	return line
 }
 
-// roffUsage sets the fixed words bold. A backslash continues it, since a tag is one input line.
+// roffUsage formats a usage line, with the keyword in bold. A long one is continued with a backslash,
+// since the tag of a .TP paragraph must be a single input line.
 func roffUsage(usage, name string) string {
 	before, after, _ := strings.Cut(usage, name)
 	return wrapRoff(`\fB`+roff(before+name)+`\fR`+roff(after), " |", `\`)

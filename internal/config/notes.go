@@ -17,7 +17,8 @@ import (
 //go:embed notes/*.md
 var noteFiles embed.FS
 
-// classicTopic has no entries, but a table that leads from old spellings to the present ones.
+// classicTopic is the topic that has no entries, only a table that maps old spellings to the present
+// ones.
 const classicTopic = "classic"
 
 // topicNames are the files of noteFiles in reading order.
@@ -92,7 +93,8 @@ func (k *Keyword) title() string {
 	return k.Name
 }
 
-// note returns the keyword's topic and entry. A classic spelling's is made of its row in the table.
+// note returns the keyword's topic and entry. For a classic spelling, the entry is built from its row
+// in the table of classicTopic.
 func (k *Keyword) note() (topic, note) {
 	all := topics()
 	for _, t := range all {

@@ -17,8 +17,8 @@ const (
 
 var fieldLabels = []string{fieldSyntax, fieldDefault, fieldScope, fieldAppliedBy, fieldExample}
 
-// fields returns the lines of each field. Default and example come from the note. The others follow
-// from the keyword's row, unless the note has them too.
+// fields returns the lines of each field, by label. Syntax, Scope and Applied by are derived from the
+// keyword, unless its note overrides them. Default and Example come from the note.
 func (k *Keyword) fields() map[string][]string {
 	fields := map[string][]string{fieldSyntax: k.syntax()}
 	isSetting := !k.isCommand && k.Kind != KindIgnored && k.Kind != KindUnavailable

@@ -14,7 +14,8 @@ type Mentioned struct {
 	hasFile  bool            // there was a file with statements
 }
 
-// subjectOf names what a line is about: its word, and the service if it is about one.
+// subjectOf returns the key that identifies a setting: "SERVICE/KEYWORD", or "/KEYWORD" for a keyword
+// that is not per service.
 func subjectOf(service, word string) string {
 	if k := lookup(word, InFile); k != nil && !k.PerService {
 		service = ""

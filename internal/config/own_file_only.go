@@ -8,9 +8,9 @@ import (
 	"pen/state"
 )
 
-// Only the node's own file and its command line can name a program to run, or a file that clients
-// get to read. On the control port such a line is refused: by its keyword's check, or
-// as StartOnly. In a file included through that port refuseOwnFileOnly refuses it, except for
+// Only the node's own file and its command line may name a program to run, or a file that is served to
+// clients. On the control port, such a line is refused by its keyword's check, or because the keyword
+// is StartOnly. In a file included through that port, refuseOwnFileOnly refuses it. The exception is
 // `notify`: that line has no effect on the running process, but `write` saves it.
 
 // allowProgram adds a check program named by this node's file or command line to Local.Programs.

@@ -161,7 +161,7 @@ func splitPeer(text string) (p peerSpec, err error) {
 	return p, nil
 }
 
-// peerHost cuts the address off. The rest is what colons separate after it.
+// peerHost splits a peer into its address and the colon-separated parts that follow.
 func peerHost(text string) (netip.Addr, []string, error) {
 	host, rest := text, ""
 	switch {
@@ -189,8 +189,8 @@ func peerHost(text string) (netip.Addr, []string, error) {
 	return a, strings.Split(rest[1:], ":"), err
 }
 
-// bareHost ends an address without brackets where something begins that can not
-// be part of it.
+// bareHost splits a peer whose address has no brackets. It splits before :witness or :prio= if an
+// address precedes that, and otherwise at the first colon.
 func bareHost(text string) (host, rest string) {
 	for _, flag := range []string{":witness", ":prio="} {
 		if i := strings.Index(text, flag); i >= 0 && isAddr(text[:i]) {

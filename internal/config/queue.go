@@ -6,7 +6,7 @@ import (
 	"pen/state"
 )
 
-// queueKeywords are for clients that come while all servers have as many as they may.
+// queueKeywords configure the queue for clients that arrive while all servers are at their max.
 var queueKeywords = []Keyword{
 	withNone(0, notOriginal(number(state.OptQueue, count(1, state.MaxQueue), "number of clients that may wait while all servers are at their max"))),
 	milliseconds(state.OptQueueTimeout, "how long a client waits in the queue; fractions are allowed"),

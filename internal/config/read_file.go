@@ -158,8 +158,8 @@ func kindOf(m fs.FileMode) string {
 	return "a device"
 }
 
-// readError leaves out the name of the system call, and the path where the
-// position has it.
+// readError converts an error from opening or reading a file to an *Error at from. It omits the name of
+// the system call, and also the path if the position already shows it.
 func readError(err error, from Pos) *Error {
 	e := &Error{Pos: from, What: err.Error(), Err: err}
 	if p, ok := errors.AsType[*os.PathError](err); ok {

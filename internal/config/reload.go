@@ -32,8 +32,7 @@ func applyIfChanged[T comparable](now *T, before, want T) {
 	}
 }
 
-// LocalDifferences is Differences for the settings of a process, as far as they can
-// change while it runs.
+// LocalDifferences is like Differences, but compares the process settings that can change at run time.
 func LocalDifferences(first, second *Local) []Difference {
 	return compare(nil, first.lines(), second.lines())
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Scripts read replies, so replies keep the classic spellings of settings. People get the spellings
-// that the manual teaches.
+// Replies keep the classic spellings of settings, because scripts parse them. Output for people is
+// rewritten with the spellings that the manual teaches.
 
 // RespellChanges rewrites the + and - lines of a reply with `sticky`, `balance` and `server NAME
 // HOST:PORT`. Other lines stay as they are.
@@ -20,7 +20,7 @@ func RespellChanges(reply string) string {
 			lines = append(lines, line)
 		} else if respelled := respell(setting); respelled != "" {
 			lines = append(lines, sign+" "+respelled+author)
-		} else if len(lines) > 0 { // the line above is the one that was switched off
+		} else if len(lines) > 0 { // the line is dropped, so its author goes to the line above, which it turned off
 			lines[len(lines)-1] += author
 		}
 	}
@@ -45,7 +45,7 @@ func respell(line string) string {
 		return service + "sticky off"
 	case words[0] == "cookie":
 		return service + "sticky " + setting
-	case setting == "weighted_roundrobin": // it stands for two of the newer lines
+	case setting == "weighted_roundrobin": // kept, since it stands for both a `balance` and a `sticky` line
 	case slices.Contains(spelledBy["balance"], words[0]):
 		return service + "balance " + strings.TrimSuffix(setting, " sticky")
 	case words[0] == "server" && len(words)%2 == 0:

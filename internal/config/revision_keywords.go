@@ -71,8 +71,8 @@ func (c *checks) storedConfig(statements []Statement) {
 	}
 }
 
-// CheckAllowed returns an error for each path of this machine that the settings of a revision name,
-// and the node's own file does not.
+// CheckAllowed returns an error for each program, directory or database of this machine that the
+// revision's settings v name, and that the node's own file does not allow.
 func (l *Local) CheckAllowed(v *state.View) error {
 	var errs []error
 	need := func(word, path string, namedAnyway bool) {

@@ -13,7 +13,7 @@ import (
 	"pen/state"
 )
 
-// Bounds of a revision, with its texts and all that they name.
+// Limits of a revision, including its configuration texts and all files that they name.
 const (
 	MaxRevisionBytes = 1 << 20
 	MaxRevisionFiles = 1000
@@ -21,12 +21,12 @@ const (
 
 // An Upload is what penctl sends after `apply -`, `replace -` and `edit -`, as JSON.
 type Upload struct {
-	Main  string            `json:"main,omitempty"` // of apply: the name of the text
-	Base  int               `json:"base,omitempty"` // of edit: the revision that was edited
+	Main  string            `json:"main,omitempty"` // for apply: the name of the main configuration file
+	Base  int               `json:"base,omitempty"` // for edit: the revision that was edited
 	Files map[string][]byte `json:"files"`
 
-	Absent  []string `json:"absent,omitempty"`  // of apply: server certificates and keys that the sender lacks
-	Lineage string   `json:"lineage,omitempty"` // of replace: the directory of certbot's that Files are from
+	Absent  []string `json:"absent,omitempty"`  // for apply: server certificates and keys that the sender lacks
+	Lineage string   `json:"lineage,omitempty"` // for replace: the certbot directory that Files come from
 }
 
 // The files in one of certbot's directories.
@@ -73,7 +73,8 @@ func (c *collector) parse(main string) ([]Statement, error) {
 	return f.statements, f.errs.orNil()
 }
 
-// take adds a file, and returns its contents.
+// take reads a file from the source, adds it to the revision, and returns its contents. text is set for
+// a configuration file, as opposed to data such as a certificate.
 func (c *collector) take(name string, text bool) ([]byte, error) {
 	into := c.Data
 	if text {
@@ -100,7 +101,8 @@ func (c *collector) take(name string, text bool) ([]byte, error) {
 	return b, nil
 }
 
-// storedName returns the name of the file that an argument in the text of that name refers to.
+// storedName returns the name within the revision of the file that arg refers to. text is the name of
+// the configuration file that contains arg.
 func storedName(arg, text string) string {
 	if name, ok := strings.CutPrefix(arg, state.StoredPrefix); ok || path.IsAbs(arg) {
 		return path.Clean(name)
@@ -123,7 +125,8 @@ func (c *collector) list(dir string, patterns ...string) (names []string, err er
 	return names, err
 }
 
-// expandInclude is like the function of that name.
+// expandInclude returns the files of the source that an argument of `include` names. text is the name
+// of the including file.
 func (c *collector) expandInclude(arg, text string) ([]string, error) {
 	name := storedName(arg, text)
 	pattern := path.Base(name)
@@ -136,7 +139,7 @@ func (c *collector) expandInclude(arg, text string) ([]string, error) {
 	return c.list(path.Dir(name), pattern)
 }
 
-// openStored is open for a revision.
+// openStored parses a configuration file of a revision. Errors in reading it are reported at from.
 func (f *fileParser) openStored(name string, from Pos) {
 	if b, err := f.revision.take(name, true); err != nil {
 		f.addError(&Error{Pos: from, What: err.Error(), Err: err})
@@ -145,7 +148,8 @@ func (f *fileParser) openStored(name string, from Pos) {
 	}
 }
 
-// adopt makes s a statement of the revision: it takes the files that s names, and refers to them.
+// adopt makes s a statement of the revision. It adds the files that s names to the revision, and
+// rewrites the arguments to refer to these copies. It refuses node-local settings.
 func (c *collector) adopt(s *Statement) error {
 	s.stored = true
 	s.generated = false
@@ -181,7 +185,8 @@ var directoryPatterns = map[string][]string{
 	"ssl_ca_path":     {"*"},
 }
 
-// takeFor takes all that a keyword reads, given its argument.
+// takeFor adds all files that a keyword reads for the argument arg: the file or the matching files of
+// the directory, and their companions.
 func (c *collector) takeFor(keyword, arg string) error {
 	names := []string{arg}
 	if found, _ := c.list(arg, directoryPatterns[keyword]...); len(found) > 0 { // else reading it reports the error

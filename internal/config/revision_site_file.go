@@ -2,7 +2,8 @@ package config
 
 import "path/filepath"
 
-// IsSiteFile reports whether a file has the name that the manual gives to the one for `penctl apply`.
+// IsSiteFile reports whether a file is called site.conf, the manual's name for the file that is given
+// to `penctl apply`.
 func IsSiteFile(name string) bool { return filepath.Base(name) == "site.conf" }
 
 // localLinesIn warns of the lines of a site's file that `penctl apply` would refuse.

@@ -13,10 +13,10 @@ const (
 	maxCommand = 4096     // bytes of a command, as much as the control port takes
 	MaxFile    = 16 << 20 // bytes of all files that are read together
 	MaxDepth   = 16       // files that include one another
-	MaxFiles   = 256      // that are included, one counted as often as it is read
+	MaxFiles   = 256      // included files; one that is read twice counts twice
 	maxErrors  = 100
 
-	// maxStatements bounds the memory for reading, which is about 1.4 KiB for each.
+	// maxStatements bounds the parser's memory; a statement takes about 1.4 KiB.
 	maxStatements = 200_000
 )
 
@@ -110,5 +110,6 @@ func checkText(word, text string) error {
 	return nil
 }
 
-// printable reports whether a text can be part of a line.
+// printable reports whether s has no spaces and no ASCII control characters, and so can be one word of
+// a line.
 func printable(s string) bool { return printableLine(s) && !strings.Contains(s, " ") }

@@ -11,7 +11,7 @@ import (
 // A `server` line with a new name, and a `discover` line without slots, get numbers that nothing else
 // uses. A file is planned for an empty state, so a reload then corrects them with state.KeepNumbers.
 
-// writtenNumbers returns the numbers that the statements of a service name.
+// writtenNumbers returns the server numbers that the statements give explicitly for a service.
 func writtenNumbers(statements []Statement, service string) state.UsedNumbers {
 	used := state.UsedNumbers{}
 	for i := range statements {
@@ -44,7 +44,8 @@ func (p *planDraft) numbering(name string) *serviceDraft {
 	return d
 }
 
-// assignSlot returns the slot for a new server. One that the file has returns to its place.
+// assignSlot returns the slot for a server that is added by name. If the file has a server of that
+// name, it gets that server's slot again, provided that the slot is empty.
 func (p *planDraft) assignSlot(service, name string) (int, error) {
 	d := p.numbering(service)
 	slot := d.before.Numbers.Slot(d.seed.FindServer(name))
@@ -73,8 +74,9 @@ func (p *planDraft) assignRange(service, name string) (first, last int) {
 	return d.used.TakeRange(state.DiscoverySlots)
 }
 
-// isSurplus reports whether s is about the servers of a service that has run out of numbers. The
-// line that did so has an error, and planning the later ones would take quadratic time.
+// isSurplus reports whether s is a `server` or `discover` line of a service that has run out of server
+// numbers. Such lines are skipped: the line that ran out already has an error, and planning the later
+// ones would take quadratic time.
 func (p *planDraft) isSurplus(s *Statement) bool {
 	d := p.services[s.Service]
 	return d != nil && d.used[state.MaxServers] && (s.Keyword.Name == "server" || s.Keyword.Name == "discover")

@@ -121,7 +121,7 @@ func controlValues() map[string][]string {
 	return all
 }
 
-// beforeName are penctl's words that take one value, after which a command can still begin.
+// beforeName are penctl's options and prefixes that take one value, and may precede the command.
 var beforeName = []string{"-o", "-t", "-i", "--instance", "service"}
 
 // beginningWords returns the words that begin a command, so that no other command can follow them.

@@ -14,8 +14,8 @@ var transferDrainKeyword = notOriginal(withMaximum(number(state.OptTransferDrain
 
 var surviveKeyword = notOriginal(onOff(state.OptSurvive, "keep long TCP connections and UDP flows when the holder fails"))
 
-// survive warns where `survive` has no effect, and of what this machine lacks for it. Nothing here
-// is an error: such connections are served as without the keyword.
+// survive warns where `survive` has no effect. That is never an error, since such connections are
+// served as without the keyword.
 func (c *checks) survive(s *state.Service) {
 	at := position{s.Name, "survive", 0}
 	if !s.Survive || c.broken {
@@ -61,8 +61,8 @@ func SurviveObstacle(s *state.Service, l *Local) string {
 	return ""
 }
 
-// CheckSurviveSources returns an error that names the servers towards which there is no virtual
-// address. towards is proxy.SourceTowards.
+// CheckSurviveSources returns an error that names the servers that cannot be reached from any virtual
+// address. towards chooses the source address for a server; see proxy.SourceTowards.
 func CheckSurviveSources(s *state.Service, l *Local, towards func(virtual []netip.Addr, server netip.Addr) netip.Addr) error {
 	const some = 4
 	var lacking []string

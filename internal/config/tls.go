@@ -127,7 +127,7 @@ func tlsOptionOps(s *Statement, _ *environment) ([]state.Op, error) {
 	return []state.Op{set(s, state.OptTLSVersions, state.Int(int(versions)))}, nil
 }
 
-// tlsOptionRefuse ignores what the original ignores.
+// tlsOptionRefuse rejects a missing or unknown option. Like the original, it only logs that.
 func tlsOptionRefuse(s *Statement) *Reply {
 	if !s.No && (len(s.Args) == 0 || !slices.Contains(tlsOptions, s.Args[0].Text)) {
 		return &Reply{Log: "ssl_option: expected " + textfmt.Or(tlsOptions)}

@@ -6,8 +6,7 @@ import (
 	"pen/state"
 )
 
-// transparent checks a service that connects from its clients' addresses: whether that works on
-// this machine, and whether replies are routed back.
+// transparent reports `transparent` on a system other than Linux, and warns if `source` overrides it.
 func (c *checks) transparent(s *state.Service) {
 	at := position{s.Name, "transparent", 0}
 	switch {

@@ -50,7 +50,8 @@ func ignored(name, help string) Keyword {
 
 func negatable(k Keyword) Keyword { k.Negatable = true; return k }
 
-// unknownToControl answers as the original, whose manual says otherwise.
+// unknownToControl makes lenient parsing treat k as an unknown command, except in its `no` form. The
+// original does so, although its manual lists the keyword.
 func unknownToControl(k Keyword) Keyword {
 	k.reject = func(s *Statement) *Reply {
 		if s.No {

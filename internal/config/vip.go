@@ -119,7 +119,7 @@ func parsePrefix(text string) (netip.Prefix, error) {
 	return p, nil
 }
 
-// example is an address with the length that most subnets have.
+// example returns a with the most common prefix length, for an error message.
 func example(a netip.Addr) netip.Prefix {
 	if a.Is4() {
 		return netip.PrefixFrom(a, 24)

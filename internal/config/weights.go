@@ -43,7 +43,8 @@ func (e explicitWeights) record(v *state.View, s *Statement, ops []state.Op) {
 	}
 }
 
-// useNames records servers by name if their number was assigned, since a reload may assign another.
+// useNames rekeys the servers whose numbers pen has assigned by their names, since a reload may assign
+// other numbers.
 func (e explicitWeights) useNames(v *state.View, assigned map[string]state.Assigned) {
 	for _, s := range v.Services {
 		for slot := range assigned[s.Name].Servers {
@@ -134,7 +135,7 @@ func (c *checks) ignoredWeights(s *state.Service) {
 	}
 }
 
-// weightedRoundRobin warns about the keywords that contradict it.
+// weightedRoundRobin warns about keywords that conflict with weighted_roundrobin.
 func (c *checks) weightedRoundRobin(s *state.Service) {
 	switch at := (position{s.Name, "weighted_roundrobin", 0}); {
 	case s.WeightedRoundRobin == state.WeightedOff:
@@ -147,8 +148,8 @@ func (c *checks) weightedRoundRobin(s *state.Service) {
 	}
 }
 
-// usesWeights reports whether the choice of servers looks at weights as `hash` does. Servers
-// from DNS always have one.
+// usesWeights reports whether s balances by hash or weighted round robin, and has a server with a
+// weight. Discovered servers always have one.
 func usesWeights(s *state.Service) bool {
 	hashed := (s.Hash == state.HashOn || s.Hash == state.HashMachine) && !s.LeastConn && !s.Weight && !s.Prio
 	return (hashed || s.TakesWeightedTurns()) &&
@@ -163,9 +164,9 @@ func Weights(v *state.View, ops []state.Op) []state.Op {
 	return e.implicitOps(v, ops)
 }
 
-// DefaultWeights returns the implicit weights of a plan for a new node. before is the seed: if an
-// older version left a server at weight 0 among weighted ones, it is skipped, so that an unchanged
-// file changes nothing.
+// DefaultWeights returns the implicit weights of a plan for a new node. before is the seed, the
+// settings from the previous read of the file. A server that an older version left at weight 0 among
+// weighted ones is skipped, so that an unchanged file changes nothing.
 func (p *Plan) DefaultWeights(before *state.View) (ops []state.Op) {
 	for _, o := range p.Weights(state.New().View(), state.Ops(p.View)) {
 		named := o.(state.SetServer)

@@ -14,7 +14,7 @@ type Installation struct {
 	Args []string
 }
 
-// Windows allows no more for the name of a service.
+// serviceNameMax is the longest service name that Windows allows.
 const serviceNameMax = 256
 
 // installOption is -i.
