@@ -1,5 +1,5 @@
 # A version tag makes a draft release, and publishing that release pushes its image.
-# The logic is in .ci/publish, and CONTRIBUTING.md has the owner's steps.
+# The logic is in .ci/publish, and RELEASING.md has the owner's steps.
 name: release
 
 on:
