@@ -23,6 +23,10 @@ export GOFLAGS
 build: ## the commands, in bin: static, stripped, reproducible
 	go build -trimpath -buildvcs=false -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ ./cmd/...
 
+.PHONY: help
+help: ## this list
+	@awk '/^[a-z0-9-]+:.* ## / { printf "%-17s %s\n", substr($$1, 1, length($$1) - 1), substr($$0, index($$0, " ## ") + 4) }' Makefile
+
 install: ## programs, manual pages, completions and the systemd unit below PREFIX (/usr/local)
 	[ -x bin/pen ] || $(MAKE) build
 	deploy/install.sh install
@@ -192,5 +196,5 @@ guest: peers $(if $(DEB),,packages) ## the deb, or the file DEB, on a Debian mac
 release: ## every test, then the files of a release, in bin/release; only STAGES, or all but SKIP (root)
 	.ci/release $(STAGES)
 
-clean:
+clean: ## removes bin
 	rm -rf bin
