@@ -118,6 +118,15 @@ func (w *world) lines() string {
 	return strings.Join(w.log, "\n")
 }
 
+// takeLines returns the lines since the last call.
+func (w *world) takeLines() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	lines := strings.Join(w.log, "\n")
+	w.log = nil
+	return lines
+}
+
 // kernel is the world's Announcer.
 type kernel struct{ *world }
 

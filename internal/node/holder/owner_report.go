@@ -149,13 +149,13 @@ const reportEvery = 500 * time.Millisecond
 // connections to the peers current.
 func (o *Owner) report(ctx context.Context) {
 	var guardConns []cluster.ReleaseConn
-	heard := map[cluster.ID]time.Time{}
+	returned := map[cluster.ID]time.Time{}
 	for {
 		changed, announced := o.node.Changed(), o.announcer.Changed()
 		if o.HasAddresses() {
 			members := o.node.Status().Members
 			o.reportAddresses(members)
-			if memberBack(heard, members) {
+			if memberBack(returned, members) {
 				o.announcer.Announce()
 			}
 			if o.node.Lease().Valid || o.Role().Fallback {
@@ -222,20 +222,24 @@ func (o *Owner) holderStatus() cluster.HolderStatus {
 	return h
 }
 
-// memberSilence is how long a member must have been silent to count as having come back. Members
-// report twice a second.
-const memberSilence = time.Second
-
-// memberBack reports whether a member is heard again after a silence. The network may have been
-// partitioned, and neighbours on its side may still have another holder's MAC address.
-func memberBack(heard map[cluster.ID]time.Time, members []cluster.MemberStatus) (some bool) {
+// memberBack reports whether a member has returned: from a silence in which it counted as dead, or from
+// fallback, which can be shorter. The network may have been partitioned, and neighbours on the member's
+// side may still have another holder's MAC address. returned keeps each member's last return.
+//
+// The gap between two values of Heard would not do: a caller that polls as often as members report
+// misses some of the reports.
+func memberBack(returned map[cluster.ID]time.Time, members []cluster.MemberStatus) (some bool) {
 	for _, m := range members {
-		if m.Self || m.Heard.IsZero() {
+		if m.Self || m.AliveSince.IsZero() {
 			continue
 		}
-		last, known := heard[m.ID]
-		some = some || (known && m.Heard.Sub(last) > memberSilence)
-		heard[m.ID] = m.Heard
+		at := m.AliveSince
+		if m.FallbackEnded.After(at) {
+			at = m.FallbackEnded
+		}
+		last, known := returned[m.ID]
+		some = some || (known && at.After(last))
+		returned[m.ID] = at
 	}
 	return some
 }

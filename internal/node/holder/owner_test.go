@@ -321,19 +321,38 @@ func TestOwnerWithoutAddresses(t *testing.T) {
 	})
 }
 
-func TestOwnerAnnouncesAgainWhenAMemberIsBack(t *testing.T) {
+func TestOwnerAnnouncesAgainOnlyWhenAMemberIsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		s, _, end := runOwner(t, w, kernel{w})
 		defer end()
+		start := time.Now()
+		alive := func(since, heard time.Duration) cluster.MemberStatus {
+			return cluster.MemberStatus{ID: cluster.ID{2}, Alive: true, AliveSince: start.Add(since), Heard: start.Add(heard)}
+		}
+		const ms = time.Millisecond
+		afterFallback := alive(5100*ms, 6200*ms)
+		afterFallback.FallbackEnded = start.Add(6000 * ms)
 		for _, step := range []struct {
-			silence time.Duration
-			want    string
-		}{{0, ""}, {0, ""}, {memberSilence, "announce"}} {
-			time.Sleep(step.silence)
-			s.locked(func() { s.members = []cluster.MemberStatus{{ID: cluster.ID{2}, Heard: time.Now()}} })
+			name   string
+			member cluster.MemberStatus
+			want   string
+		}{
+			{"known only by gossip", cluster.MemberStatus{ID: cluster.ID{2}, Alive: true}, ""},
+			{"first report", alive(0, 0), ""},
+			{"one report came and went between two polls", alive(0, 1001*ms), ""},
+			{"silent", cluster.MemberStatus{ID: cluster.ID{2}, Heard: start.Add(1001 * ms)}, ""},
+			{"back", alive(3000*ms, 3000*ms), "announce"},
+			{"next report", alive(3000*ms, 3500*ms), ""},
+			{"back, although no poll saw the silence", alive(5100*ms, 5100*ms), "announce"},
+			{"has held the address in a short split", afterFallback, "announce"},
+			{"still reports that", afterFallback, ""},
+		} {
+			s.locked(func() { s.members = []cluster.MemberStatus{step.member} })
 			settle()
-			expect(t, w.lines(), step.want)
+			if got := w.takeLines(); got != step.want {
+				t.Errorf("%s: got %q, want %q", step.name, got, step.want)
+			}
 		}
 	})
 }
