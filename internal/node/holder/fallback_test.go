@@ -122,7 +122,7 @@ func alongside(t *testing.T, test func(p *two, f *Fallback)) {
 		f.Drained = p.flag(&p.drained, true)
 		f.Announce, f.UseDiskState = func() {}, func() {}
 		f.OnEvent = p.roles.Handle
-		v := &Holder{
+		h := &Holder{
 			Leases: f, Address: kernel{p.world}, Traffic: p.world, Log: log, HeartbeatTimeout: func() time.Duration { return beat },
 			Eligible: f.Eligible, Superseded: func(cluster.Suspension) bool { return false }, OnChange: func() {},
 			NewLeader: p.led, SuccessorHolds: p.led, SuccessorTakes: p.led,
@@ -131,7 +131,7 @@ func alongside(t *testing.T, test func(p *two, f *Fallback)) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		all.Go(func() { f.Run(ctx) })
-		all.Go(func() { v.Run(ctx) })
+		all.Go(func() { h.Run(ctx) })
 		test(p, f)
 		cancel()
 		all.Wait()

@@ -83,16 +83,16 @@ type Holder struct {
 }
 
 // Run goes from term to term until ctx ends. The last term has then been undone.
-func (v *Holder) Run(ctx context.Context) {
-	defer v.abandon("this node stops")
+func (h *Holder) Run(ctx context.Context) {
+	defer h.abandon("this node stops")
 	for ctx.Err() == nil {
-		term, ok := v.awaitTerm(ctx, func(s AnnouncerState) bool { return s.Clear })
+		term, ok := h.awaitTerm(ctx, func(s AnnouncerState) bool { return s.Clear })
 		for ok {
 			var drains bool
-			if term, drains = v.runTerm(ctx, term); !drains {
+			if term, drains = h.runTerm(ctx, term); !drains {
 				break
 			}
-			term, ok = v.drain(ctx, term)
+			term, ok = h.drain(ctx, term)
 		}
 	}
 }
@@ -103,24 +103,24 @@ func EligibilityPoll(heartbeatTimeout time.Duration) time.Duration { return hear
 // awaitTerm waits until this node may take the addresses, and returns the term. It returns false
 // when ctx ends first, or a drain that has followed a suspension.
 // silent reports whether this node has stopped attracting traffic.
-func (v *Holder) awaitTerm(ctx context.Context, silent func(AnnouncerState) bool) (term uint64, ok bool) {
+func (h *Holder) awaitTerm(ctx context.Context, silent func(AnnouncerState) bool) (term uint64, ok bool) {
 	for ctx.Err() == nil {
-		changed := v.Changed()
-		l := v.Lease()
-		if l.Valid && l.CaughtUp && v.Eligible() && v.hasLease() { // again: a transfer may have begun
+		changed := h.Changed()
+		l := h.Lease()
+		if l.Valid && l.CaughtUp && h.Eligible() && h.hasLease() { // again: a transfer may have begun
 			return l.Term, true
 		}
-		if s := v.Suspension(); !s.IsZero() && v.followSuspension(ctx, s, l) {
-			return v.drain(ctx, s.Term)
+		if s := h.Suspension(); !s.IsZero() && h.followSuspension(ctx, s, l) {
+			return h.drain(ctx, s.Term)
 		}
 		// A leader without the addresses has nothing to stop, so its transfer need not wait for the
 		// lease to expire.
-		if l.Transferring && l.Term > v.released && silent(v.Address.State()) {
-			v.release(l.Term)
+		if l.Transferring && l.Term > h.released && silent(h.Address.State()) {
+			h.release(l.Term)
 		}
 		var look <-chan time.Time
-		if l.Valid || !v.Suspension().IsZero() { // poll: Changed signals neither Eligible nor the time
-			look = time.After(EligibilityPoll(v.HeartbeatTimeout()))
+		if l.Valid || !h.Suspension().IsZero() { // poll: Changed signals neither Eligible nor the time
+			look = time.After(EligibilityPoll(h.HeartbeatTimeout()))
 		}
 		select {
 		case <-ctx.Done():
@@ -143,55 +143,55 @@ const (
 
 // runTerm is one term of holding the addresses. It returns the term in which that ended, and
 // whether a drain has begun.
-func (v *Holder) runTerm(ctx context.Context, term uint64) (last uint64, drains bool) {
-	if !v.suspensions.superseded.IsZero() { // only a late drain sorts out what may outlast another holder
-		v.abandon(whySuperseded)
+func (h *Holder) runTerm(ctx context.Context, term uint64) (last uint64, drains bool) {
+	if !h.suspensions.superseded.IsZero() { // only a late drain sorts out what may outlast another holder
+		h.abandon(whySuperseded)
 	}
-	if v.BeforeServe != nil {
-		v.BeforeServe(term)
+	if h.BeforeServe != nil {
+		h.BeforeServe(term)
 	}
-	v.Traffic.SetMode(proxy.Serving)
-	v.OnEvent(TermBegan, term)
-	v.resume(term)
-	why, term := v.renew(ctx, term)
+	h.Traffic.SetMode(proxy.Serving)
+	h.OnEvent(TermBegan, term)
+	h.resume(term)
+	why, term := h.renew(ctx, term)
 	switch why {
 	case endLost:
-		v.leaseLost(ctx, term)
+		h.leaseLost(ctx, term)
 	case endTransfer:
-		drains = v.transfer(ctx, term)
+		drains = h.transfer(ctx, term)
 	case endStop:
-		v.stop(term)
+		h.stop(term)
 	case endBarred:
-		v.withdraw(term)
+		h.withdraw(term)
 	}
-	if v.Drain != nil && !drains {
-		v.Drain.CallOff()
+	if h.Drain != nil && !drains {
+		h.Drain.CallOff()
 	}
-	v.OnEvent(TermEnded, term)
-	v.overdue.Store(false)
+	h.OnEvent(TermEnded, term)
+	h.overdue.Store(false)
 	return term, drains
 }
 
 // renew keeps the addresses for as long as the lease of that term stands, or one
 // that follows it. It returns the term in which it ended.
-func (v *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
+func (h *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
 	renew := time.NewTimer(0)
 	defer renew.Stop()
 	for {
-		changed := v.Changed()
-		switch l := v.Lease(); {
-		case v.barred():
+		changed := h.Changed()
+		switch l := h.Lease(); {
+		case h.barred():
 			return endBarred, term
 		case l.Term == term && l.Transferring:
 			return endTransfer, term
-		case l.Valid && l.Term != term && v.Continues != nil && v.Continues(term, l.Term):
-			v.Log.Info("holding goes on", "term", l.Term, "before", term)
+		case l.Valid && l.Term != term && h.Continues != nil && h.Continues(term, l.Term):
+			h.Log.Info("holding goes on", "term", l.Term, "before", term)
 			term = l.Term
 			continue
 		case l.Term != term || !l.Valid:
 			return endLost, term
 		default:
-			v.hold(vip.Desired{Hold: true, Until: l.Until, Answer: true, Term: term})
+			h.hold(vip.Desired{Hold: true, Until: l.Until, Answer: true, Term: term})
 			// Poll faster as an unrenewed lease nears expiry: Fallback may turn it into a grant
 			// just before.
 			renew.Reset(max(time.Until(l.Until)/2, time.Millisecond))
@@ -200,137 +200,137 @@ func (v *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
 		case <-ctx.Done():
 			return endStop, term
 		case <-changed:
-		case <-v.LeaseRenewed():
+		case <-h.LeaseRenewed():
 		case <-renew.C:
 		}
 	}
 }
 
 // hold lets the clients' packets in, and their bytes out to the servers, for the same time.
-func (v *Holder) hold(d vip.Desired) {
-	v.Address.SetDesired(d)
-	v.Traffic.RelayUntil(d.Until)
-	v.heldUntil = d.Until
-	if v.OnLease != nil {
-		v.OnLease()
+func (h *Holder) hold(d vip.Desired) {
+	h.Address.SetDesired(d)
+	h.Traffic.RelayUntil(d.Until)
+	h.heldUntil = d.Until
+	if h.OnLease != nil {
+		h.OnLease()
 	}
 }
 
 // waitVIP waits until the addresses' state satisfies done. It gives up after Delays.Transfer; the
 // Announcer then stops by itself, with the lease.
-func (v *Holder) waitVIP(done func(AnnouncerState) bool) {
-	late := time.NewTimer(v.Address.Delays().Transfer)
+func (h *Holder) waitVIP(done func(AnnouncerState) bool) {
+	late := time.NewTimer(h.Address.Delays().Transfer)
 	defer late.Stop()
 	for {
-		changed := v.Address.Changed()
-		if done(v.Address.State()) {
+		changed := h.Address.Changed()
+		if done(h.Address.State()) {
 			return
 		}
 		select {
 		case <-changed:
 		case <-late.C:
-			v.Log.Error("virtual addresses not in the expected state", "state", v.Address.State())
+			h.Log.Error("virtual addresses not in the expected state", "state", h.Address.State())
 			return
 		}
 	}
 }
 
 // hasLease reports whether this node has the lease again.
-func (v *Holder) hasLease() bool { l := v.Lease(); return l.Valid }
+func (h *Holder) hasLease() bool { l := h.Lease(); return l.Valid }
 
-func (v *Holder) pollInterval() time.Duration { return v.HeartbeatTimeout() / 40 }
+func (h *Holder) pollInterval() time.Duration { return h.HeartbeatTimeout() / 40 }
 
 // waitFor polls done until it is true, the time most has passed, or ctx ends.
-func (v *Holder) waitFor(ctx context.Context, most time.Duration, done func() bool) {
+func (h *Holder) waitFor(ctx context.Context, most time.Duration, done func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
-	_ = wait.Until(ctx, v.pollInterval(), done) // callers look at the state themselves
+	_ = wait.Until(ctx, h.pollInterval(), done) // callers look at the state themselves
 }
 
 // transfer hands the addresses to a successor. This node first stops answering ARP and neighbour
 // discovery, then the successor claims the addresses. Clients that still reach this node meanwhile
 // are served or reset, never silently dropped. It reports whether a drain has begun.
-func (v *Holder) transfer(ctx context.Context, term uint64) (drains bool) {
-	v.OnEvent(TermEnding, term)
-	v.stopAnswering(term)
-	v.release(term)
+func (h *Holder) transfer(ctx context.Context, term uint64) (drains bool) {
+	h.OnEvent(TermEnding, term)
+	h.stopAnswering(term)
+	h.release(term)
 	released := time.Now()
 	regained := func() bool {
-		if time.Since(released) >= v.HeartbeatTimeout() && !v.overdue.Swap(true) {
-			v.OnChange()
+		if time.Since(released) >= h.HeartbeatTimeout() && !h.overdue.Swap(true) {
+			h.OnChange()
 		}
-		return v.hasLease()
+		return h.hasLease()
 	}
 	// Wait even during shutdown. On a busy machine the successor may lead for a long time before it
 	// has the addresses.
-	v.waitFor(context.WithoutCancel(ctx), v.Address.Delays().Transfer, func() bool {
-		return regained() || v.SuccessorHolds(term) || v.barred()
+	h.waitFor(context.WithoutCancel(ctx), h.Address.Delays().Transfer, func() bool {
+		return regained() || h.SuccessorHolds(term) || h.barred()
 	})
-	if !v.hasLease() && !v.barred() {
-		time.Sleep(v.Address.Delays().Announce)
-		if v.Drain != nil && v.beginDrain(ctx, v.Drain.Begin, regained) {
+	if !h.hasLease() && !h.barred() {
+		time.Sleep(h.Address.Delays().Announce)
+		if h.Drain != nil && h.beginDrain(ctx, h.Drain.Begin, regained) {
 			return true
 		}
 	}
-	if v.hasLease() && !v.barred() {
-		v.suspend(term)
+	if h.hasLease() && !h.barred() {
+		h.suspend(term)
 		return false // the transfer failed; connections are unaffected
 	}
-	v.overdue.Store(false)
-	if over := v.SuccessorTakes(term) || v.Resigning(); (over && v.Address.State().Connected) || v.barred() {
-		v.withdraw(term)
+	h.overdue.Store(false)
+	if over := h.SuccessorTakes(term) || h.Resigning(); (over && h.Address.State().Connected) || h.barred() {
+		h.withdraw(term)
 	} else { // nobody has taken over, or no reset would arrive; this node may hold again in a moment
-		v.removeAddrs(term)
-		v.suspend(term)
+		h.removeAddrs(term)
+		h.suspend(term)
 	}
 	return false
 }
 
 // stop gives the addresses up because this process ends and no other node has
 // taken them.
-func (v *Holder) stop(term uint64) {
-	v.stopAnswering(term)
-	v.resetConns(term)
-	v.removeAddrs(term)
-	v.release(term)
+func (h *Holder) stop(term uint64) {
+	h.stopAnswering(term)
+	h.resetConns(term)
+	h.removeAddrs(term)
+	h.release(term)
 }
 
 // barred reports whether this node may not keep the addresses.
-func (v *Holder) barred() bool { return v.Mandatory != nil && v.Mandatory() != nil }
+func (h *Holder) barred() bool { return h.Mandatory != nil && h.Mandatory() != nil }
 
 // withdraw gives the addresses up whether or not another node takes them. It announces no release:
 // a released term never has a lease again, and this node may be the next to pass.
-func (v *Holder) withdraw(term uint64) {
-	v.resetConns(term)
-	v.removeAddrs(term)
+func (h *Holder) withdraw(term uint64) {
+	h.resetConns(term)
+	h.removeAddrs(term)
 }
 
 // release tells the cluster that this node does not answer for the rest of the term.
-func (v *Holder) release(term uint64) {
-	v.released = term
-	v.AnnounceRelease(term)
+func (h *Holder) release(term uint64) {
+	h.released = term
+	h.AnnounceRelease(term)
 }
 
 // stopAnswering stops answering ARP and neighbour discovery. Packets are still accepted.
-func (v *Holder) stopAnswering(term uint64) {
-	v.hold(vip.Desired{
+func (h *Holder) stopAnswering(term uint64) {
+	h.hold(vip.Desired{
 		Hold:  true,
-		Until: time.Now().Add(v.Address.Delays().Transfer + v.HeartbeatTimeout()),
+		Until: time.Now().Add(h.Address.Delays().Transfer + h.HeartbeatTimeout()),
 		Term:  term,
 	})
-	v.waitVIP(func(s AnnouncerState) bool { return !s.Answering })
+	h.waitVIP(func(s AnnouncerState) bool { return !s.Answering })
 }
 
 // resetConns resets all connections. While the addresses are here the resets reach the
 // clients.
-func (v *Holder) resetConns(term uint64) {
-	v.OnEvent(TermEnding, term)
-	v.Traffic.SetMode(proxy.Standby)
+func (h *Holder) resetConns(term uint64) {
+	h.OnEvent(TermEnding, term)
+	h.Traffic.SetMode(proxy.Standby)
 }
 
 // removeAddrs takes the addresses away.
-func (v *Holder) removeAddrs(term uint64) {
-	v.Address.SetDesired(vip.Desired{Term: term})
-	v.Traffic.RelayUntil(time.Now())
-	v.waitVIP(func(s AnnouncerState) bool { return s.Clear })
+func (h *Holder) removeAddrs(term uint64) {
+	h.Address.SetDesired(vip.Desired{Term: term})
+	h.Traffic.RelayUntil(time.Now())
+	h.waitVIP(func(s AnnouncerState) bool { return s.Clear })
 }

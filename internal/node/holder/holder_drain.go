@@ -35,14 +35,14 @@ type Drain interface {
 
 // beginDrain reports whether a drain has begun. That needs the successor, which may have failed just
 // after it took the addresses, so it gives up when this node has regained the lease.
-func (v *Holder) beginDrain(ctx context.Context, begin func(context.Context) bool, regained func() bool) bool {
+func (h *Holder) beginDrain(ctx context.Context, begin func(context.Context) bool, regained func() bool) bool {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	watching.Go(func() {
 		defer giveUp()
-		_ = wait.Until(ctx, v.pollInterval(), regained) // it fails only when ctx has ended
+		_ = wait.Until(ctx, h.pollInterval(), regained) // it fails only when ctx has ended
 	})
 	return begin(ctx)
 }
@@ -50,22 +50,22 @@ func (v *Holder) beginDrain(ctx context.Context, begin func(context.Context) boo
 // drain lets packets pass, without answering for the addresses, until the drain that followed the
 // term is over. If this node may take the addresses first, it returns the new term, and the
 // connections stay.
-func (v *Holder) drain(ctx context.Context, term uint64) (next uint64, resumed bool) {
+func (h *Holder) drain(ctx context.Context, term uint64) (next uint64, resumed bool) {
 	ctx, end := context.WithCancel(ctx)
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		defer end()
-		v.Drain.Serve(ctx, func(until time.Time) {
-			v.Address.SetDesired(vip.Desired{Hold: true, Until: until, Term: term})
+		h.Drain.Serve(ctx, func(until time.Time) {
+			h.Address.SetDesired(vip.Desired{Hold: true, Until: until, Term: term})
 		})
 	})
-	next, resumed = v.awaitTerm(ctx, func(s AnnouncerState) bool { return !s.Answering })
+	next, resumed = h.awaitTerm(ctx, func(s AnnouncerState) bool { return !s.Answering })
 	end()
 	serving.Wait()
 	if !resumed {
-		v.withdraw(term)
+		h.withdraw(term)
 	}
-	v.Drain.Finish(resumed)
+	h.Drain.Finish(resumed)
 	return next, resumed
 }
 

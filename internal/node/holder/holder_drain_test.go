@@ -61,9 +61,9 @@ func TestHolderWithADrain(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld()
-			v := w.holder()
-			v.Drain = notedDrain{w}
-			got := play(t, w, v, func() {
+			h := w.holder()
+			h.Drain = notedDrain{w}
+			got := play(t, w, h, func() {
 				w.set(stands(3))
 				time.Sleep(beat)
 				c.event(w)
@@ -87,15 +87,15 @@ func (unansweredDrain) Begin(ctx context.Context) bool {
 func TestSuccessorThatFailsBeforeTheDrainBegins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
-		v := w.holder()
-		v.Drain = unansweredDrain{notedDrain{w}}
-		play(t, w, v, func() {
+		h := w.holder()
+		h.Drain = unansweredDrain{notedDrain{w}}
+		play(t, w, h, func() {
 			w.set(stands(3))
 			time.Sleep(beat)
 			w.set(cluster.Lease{Term: 3, Transferring: true})
 			w.lead(4)
 			time.Sleep(3 * beat / 2)
-			if !v.overdue.Load() {
+			if !h.overdue.Load() {
 				t.Error("the node does not offer itself")
 			}
 			w.set(stands(5))

@@ -14,9 +14,9 @@ func TestBarredHolderKeepsItsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		var down atomic.Bool
-		v := w.holder()
-		v.Eligible = func() bool { return !down.Load() }
-		v.Mandatory = func() error {
+		h := w.holder()
+		h.Eligible = func() bool { return !down.Load() }
+		h.Mandatory = func() error {
 			if down.Load() {
 				return errors.New("down")
 			}
@@ -27,7 +27,7 @@ func TestBarredHolderKeepsItsLease(t *testing.T) {
 			w.set(l)
 			time.Sleep(5 * time.Millisecond)
 		}
-		got := play(t, w, v, func() {
+		got := play(t, w, h, func() {
 			for range 2 {
 				step(false, stands(3))
 				step(true, stands(3))

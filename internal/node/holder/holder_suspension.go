@@ -59,16 +59,16 @@ const (
 
 // reclaim returns the current suspension if this node asks for the addresses back. It is safe for
 // concurrent use.
-func (v *Holder) reclaim() cluster.Suspension {
-	if s := v.Suspension(); !v.suspensions.waived.Load() {
+func (h *Holder) reclaim() cluster.Suspension {
+	if s := h.Suspension(); !h.suspensions.waived.Load() {
 		return s
 	}
 	return cluster.Suspension{}
 }
 
 // Suspension returns the current suspension, or the zero value. It is safe for concurrent use.
-func (v *Holder) Suspension() cluster.Suspension {
-	if s := v.suspensions.current.Load(); s != nil {
+func (h *Holder) Suspension() cluster.Suspension {
+	if s := h.suspensions.current.Load(); s != nil {
 		return *s
 	}
 	return cluster.Suspension{}
@@ -76,54 +76,54 @@ func (v *Holder) Suspension() cluster.Suspension {
 
 // leaseLost handles an unplanned loss of the lease. The term lasts for another heartbeat timeout, so
 // that a brief stall changes neither the mode of the data plane nor what `notify` was told.
-func (v *Holder) leaseLost(ctx context.Context, term uint64) {
-	v.removeAddrs(term)
-	v.suspend(term)
-	v.Log.Warn("lease lost", "term", term)
-	v.waitFor(ctx, v.HeartbeatTimeout(), func() bool { return v.hasLease() || v.NewLeader(term) })
+func (h *Holder) leaseLost(ctx context.Context, term uint64) {
+	h.removeAddrs(term)
+	h.suspend(term)
+	h.Log.Warn("lease lost", "term", term)
+	h.waitFor(ctx, h.HeartbeatTimeout(), func() bool { return h.hasLease() || h.NewLeader(term) })
 }
 
 // suspend keeps the connections of a term that is ending.
-func (v *Holder) suspend(term uint64) {
-	unsteady := time.Since(v.suspensions.comebacks[maxComebacks-1]) < comebackWindow
-	v.suspensions.waived.Store(unsteady)
+func (h *Holder) suspend(term uint64) {
+	unsteady := time.Since(h.suspensions.comebacks[maxComebacks-1]) < comebackWindow
+	h.suspensions.waived.Store(unsteady)
 	if unsteady {
-		v.Log.Warn("this node keeps losing the addresses, and does not ask for them back", "times", maxComebacks, "within", comebackWindow)
+		h.Log.Warn("this node keeps losing the addresses, and does not ask for them back", "times", maxComebacks, "within", comebackWindow)
 	}
-	v.suspensions.current.Store(&cluster.Suspension{Term: term, Since: time.Now()})
-	v.suspensions.refusing, v.suspensions.superseded = false, time.Time{}
-	v.OnChange()
+	h.suspensions.current.Store(&cluster.Suspension{Term: term, Since: time.Now()})
+	h.suspensions.refusing, h.suspensions.superseded = false, time.Time{}
+	h.OnChange()
 }
 
 // followSuspension decides about the kept connections of a node that can not begin a term with l. It
 // reports whether they have begun to drain.
-func (v *Holder) followSuspension(ctx context.Context, s cluster.Suspension, l cluster.Lease) (drains bool) {
-	if v.suspensions.superseded.IsZero() && v.Superseded(s) {
-		v.suspensions.superseded = time.Now()
-		v.suspensions.waived.Store(true)
-		v.OnChange()
+func (h *Holder) followSuspension(ctx context.Context, s cluster.Suspension, l cluster.Lease) (drains bool) {
+	if h.suspensions.superseded.IsZero() && h.Superseded(s) {
+		h.suspensions.superseded = time.Now()
+		h.suspensions.waived.Store(true)
+		h.OnChange()
 	}
-	superseded := !v.suspensions.superseded.IsZero()
+	superseded := !h.suspensions.superseded.IsZero()
 	var mayRejoin, ready bool
 	// The other nodes warn of a silent node's connections for a limited time, so none may return later.
-	if superseded && v.Drain != nil && time.Since(v.suspensions.superseded) < rejoinTime && time.Since(v.heldUntil) < cluster.MaxSuspension {
-		mayRejoin, ready = v.Drain.CanRejoin()
+	if superseded && h.Drain != nil && time.Since(h.suspensions.superseded) < rejoinTime && time.Since(h.heldUntil) < cluster.MaxSuspension {
+		mayRejoin, ready = h.Drain.CanRejoin()
 	}
 	switch {
 	case ready:
-		return v.rejoin(ctx, s.Term)
+		return h.rejoin(ctx, s.Term)
 	case superseded && !mayRejoin:
-		v.abandon(whySuperseded)
+		h.abandon(whySuperseded)
 	case time.Since(s.Since) >= cluster.MaxSuspension:
-		v.suspensions.expired.Add(1)
-		v.abandon("no node is known to hold the addresses")
-	case v.Unfenced && v.barred():
-		v.abandon("a tracked check fails")
+		h.suspensions.expired.Add(1)
+		h.abandon("no node is known to hold the addresses")
+	case h.Unfenced && h.barred():
+		h.abandon("a tracked check fails")
 	case l.Valid && !l.CaughtUp: // the next term is about to begin
-	case !v.suspensions.refusing:
-		v.suspensions.refusing = true
-		v.Traffic.SetMode(proxy.Suspended)
-		v.Log.Info("connections are kept until another node holds the addresses", "at_most", cluster.MaxSuspension)
+	case !h.suspensions.refusing:
+		h.suspensions.refusing = true
+		h.Traffic.SetMode(proxy.Suspended)
+		h.Log.Info("connections are kept until another node holds the addresses", "at_most", cluster.MaxSuspension)
 	}
 	return false
 }
@@ -134,37 +134,37 @@ const rejoinTime = 10 * time.Second
 const whySuperseded = "another node has taken the addresses"
 
 // rejoin turns the suspension into a drain, and reports whether it did.
-func (v *Holder) rejoin(ctx context.Context, term uint64) bool {
-	v.Address.SetDesired(vip.Desired{Hold: true, Until: time.Now(), Term: term}) // as in a drain without a grant
-	if v.beginDrain(ctx, v.Drain.Rejoin, v.hasLease) {
-		v.suspensions.current.Store(nil)
-		v.OnChange()
+func (h *Holder) rejoin(ctx context.Context, term uint64) bool {
+	h.Address.SetDesired(vip.Desired{Hold: true, Until: time.Now(), Term: term}) // as in a drain without a grant
+	if h.beginDrain(ctx, h.Drain.Rejoin, h.hasLease) {
+		h.suspensions.current.Store(nil)
+		h.OnChange()
 		return true
 	}
-	v.removeAddrs(term)
-	if !v.hasLease() {
-		v.abandon(whySuperseded)
+	h.removeAddrs(term)
+	if !h.hasLease() {
+		h.abandon(whySuperseded)
 	}
 	return false
 }
 
 // resume ends the suspension, if there is one, because a term has begun.
-func (v *Holder) resume(term uint64) {
-	if s := v.suspensions.current.Swap(nil); s != nil {
-		v.suspensions.resumed.Add(1)
-		if times := v.suspensions.comebacks[:]; term != s.Term {
+func (h *Holder) resume(term uint64) {
+	if s := h.suspensions.current.Swap(nil); s != nil {
+		h.suspensions.resumed.Add(1)
+		if times := h.suspensions.comebacks[:]; term != s.Term {
 			copy(times[1:], times)
 			times[0] = time.Now()
 		}
-		v.Log.Info("the kept connections continue", "after", time.Since(s.Since).Round(time.Millisecond))
+		h.Log.Info("the kept connections continue", "after", time.Since(s.Since).Round(time.Millisecond))
 	}
 }
 
 // abandon ends the suspension, if there is one, and resets the connections.
-func (v *Holder) abandon(why string) {
-	if s := v.suspensions.current.Swap(nil); s != nil {
-		v.Traffic.SetMode(proxy.Standby)
-		v.Log.Info("the kept connections are reset", "why", why, "after", time.Since(s.Since).Round(time.Millisecond))
-		v.OnChange()
+func (h *Holder) abandon(why string) {
+	if s := h.suspensions.current.Swap(nil); s != nil {
+		h.Traffic.SetMode(proxy.Standby)
+		h.Log.Info("the kept connections are reset", "why", why, "after", time.Since(s.Since).Round(time.Millisecond))
+		h.OnChange()
 	}
 }

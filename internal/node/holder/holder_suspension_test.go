@@ -28,15 +28,15 @@ func TestEndsOfASuspension(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld()
-			v, failing := w.holder(), atomic.Bool{}
-			v.NewLeader, v.Unfenced = func(uint64) bool { return true }, c.unfenced
-			v.Mandatory = func() error {
+			h, failing := w.holder(), atomic.Bool{}
+			h.NewLeader, h.Unfenced = func(uint64) bool { return true }, c.unfenced
+			h.Mandatory = func() error {
 				if failing.Load() {
 					return errors.New("down")
 				}
 				return nil
 			}
-			all := play(t, w, v, func() {
+			all := play(t, w, h, func() {
 				w.set(stands(3))
 				time.Sleep(beat)
 				w.set(cluster.Lease{})
@@ -97,9 +97,9 @@ func TestHolderWithoutALinkDrainsIfThatReturnsInTime(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld()
-			v := w.holder()
-			v.Drain, w.state.Connected = lateDrain{notedDrain{w}, time.Now().Add(away)}, false
-			got := play(t, w, v, func() {
+			h := w.holder()
+			h.Drain, w.state.Connected = lateDrain{notedDrain{w}, time.Now().Add(away)}, false
+			got := play(t, w, h, func() {
 				w.set(stands(3))
 				time.Sleep(beat)
 				w.set(cluster.Lease{Term: 3, Transferring: true})
@@ -117,15 +117,15 @@ func TestHolderWithoutALinkDrainsIfThatReturnsInTime(t *testing.T) {
 func TestNodeThatWaitsToRejoinDoesNotAskBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
-		v := w.holder()
-		v.Drain = lateDrain{notedDrain{w}, time.Now().Add(rejoinTime)}
-		play(t, w, v, func() {
+		h := w.holder()
+		h.Drain = lateDrain{notedDrain{w}, time.Now().Add(rejoinTime)}
+		play(t, w, h, func() {
 			w.set(stands(3))
 			time.Sleep(beat)
 			w.set(cluster.Lease{})
 			w.lead(4)
 			time.Sleep(rejoinTime / 2)
-			if keeps, asks := !v.Suspension().IsZero(), !v.reclaim().IsZero(); !keeps || asks {
+			if keeps, asks := !h.Suspension().IsZero(), !h.reclaim().IsZero(); !keeps || asks {
 				t.Errorf("keeps its connections: %t, asks for the addresses: %t; want only the first", keeps, asks)
 			}
 		})
@@ -135,9 +135,9 @@ func TestNodeThatWaitsToRejoinDoesNotAskBack(t *testing.T) {
 func TestNodeThatHoldsBeforeItHasRejoinedKeepsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
-		v := w.holder()
-		v.Drain = lateDrain{notedDrain{w}, time.Now().Add(rejoinTime)}
-		got := play(t, w, v, func() {
+		h := w.holder()
+		h.Drain = lateDrain{notedDrain{w}, time.Now().Add(rejoinTime)}
+		got := play(t, w, h, func() {
 			w.set(stands(3))
 			time.Sleep(beat)
 			w.set(cluster.Lease{})
@@ -175,14 +175,14 @@ func TestATransferWithoutASuccessorResetsOnlyBeforeAnExit(t *testing.T) {
 	for _, resigning := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld()
-			v := w.holder()
-			v.Resigning = func() bool { return resigning }
-			play(t, w, v, func() {
+			h := w.holder()
+			h.Resigning = func() bool { return resigning }
+			play(t, w, h, func() {
 				w.set(stands(3))
 				time.Sleep(beat)
 				w.set(cluster.Lease{Term: 3, Transferring: true})
 				time.Sleep(2 * kernel{}.Delays().Transfer)
-				if reset := strings.Contains(w.lines(), "standby, clear false"); reset != resigning || v.Suspension().IsZero() != resigning {
+				if reset := strings.Contains(w.lines(), "standby, clear false"); reset != resigning || h.Suspension().IsZero() != resigning {
 					t.Errorf("resigning %t:\n%s", resigning, w.lines())
 				}
 			})

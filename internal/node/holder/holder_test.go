@@ -190,13 +190,13 @@ func (w *world) holder() *Holder {
 }
 
 // play runs a holder while act happens to it, and returns what it did.
-func play(t *testing.T, w *world, v *Holder, act func()) string {
+func play(t *testing.T, w *world, h *Holder, act func()) string {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		v.Run(ctx)
+		h.Run(ctx)
 	}()
 	synctest.Wait()
 	act()
@@ -220,9 +220,9 @@ func expect(t *testing.T, got string, want ...string) {
 func TestHolderKnowsTheClientsBeforeItServes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
-		v := w.holder()
-		v.BeforeServe = func(uint64) { w.did("adopt clients") }
-		got := play(t, w, v, func() {
+		h := w.holder()
+		h.BeforeServe = func(uint64) { w.did("adopt clients") }
+		got := play(t, w, h, func() {
 			w.set(stands(3))
 			time.Sleep(beat)
 		})
@@ -288,9 +288,9 @@ func TestHolderTransfers(t *testing.T) {
 func TestHolderWaitsForTheClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
-		v, claimed := w.holder(), atomic.Bool{}
-		v.SuccessorHolds = func(uint64) bool { return claimed.Load() }
-		got := play(t, w, v, func() {
+		h, claimed := w.holder(), atomic.Bool{}
+		h.SuccessorHolds = func(uint64) bool { return claimed.Load() }
+		got := play(t, w, h, func() {
 			w.set(stands(3))
 			time.Sleep(beat)
 			w.set(cluster.Lease{Term: 3, Transferring: true, Until: time.Now().Add(beat / 2)})
@@ -310,8 +310,8 @@ func TestHolderWaitsForTheClaim(t *testing.T) {
 func TestHolderReacquiresWhatNobodyAcquired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
-		v := w.holder()
-		got := play(t, w, v, func() {
+		h := w.holder()
+		got := play(t, w, h, func() {
 			w.set(stands(3))
 			time.Sleep(beat)
 			w.set(cluster.Lease{Term: 3, Transferring: true, Until: time.Now().Add(beat / 2)})
@@ -330,10 +330,10 @@ func TestHolderReacquiresWhatNobodyAcquired(t *testing.T) {
 func TestHolderWaitsUntilItIsCurrentAndFit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
-		v := w.holder()
+		h := w.holder()
 		fit := false
-		v.Eligible = func() bool { w.mu.Lock(); defer w.mu.Unlock(); return fit }
-		got := play(t, w, v, func() {
+		h.Eligible = func() bool { w.mu.Lock(); defer w.mu.Unlock(); return fit }
+		got := play(t, w, h, func() {
 			behind := stands(3)
 			behind.CaughtUp = false
 			w.set(behind)
@@ -398,9 +398,9 @@ func TestHolderGoesOnWhenTheKernelDoesNot(t *testing.T) {
 func TestHolderThatPassesARegainedLeaseOnStopsServing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
-		v := w.holder()
-		v.Eligible = func() bool { return w.Lease().Term == 3 }
-		got := play(t, w, v, func() {
+		h := w.holder()
+		h.Eligible = func() bool { return w.Lease().Term == 3 }
+		got := play(t, w, h, func() {
 			w.set(stands(3))
 			time.Sleep(beat)
 			w.set(stands(4))
