@@ -27,9 +27,9 @@ const switchGrace = 3 * time.Second
 type addressList struct {
 	mu        sync.Mutex   // guards the rest; the slices are replaced, never changed
 	own       []netip.Addr // in force
-	file      []netip.Addr // in force once all nodes have them
+	file      []netip.Addr // in the configuration file; in force once all nodes have them
 	inherited []netip.Addr // expected by the holder, or the last one, and not in force here
-	lacking   []netip.Addr // inherited, minus the addresses that this node is about to get
+	lacking   []netip.Addr // inherited, minus the addresses that this node is about to put in force
 	confirmed []netip.Addr // expected by the holder, or the last one, which may be this node
 	behind    time.Time    // since when others have an address that is only in the file here
 }
@@ -53,8 +53,8 @@ func (l *addressList) count() (total int, lacking []netip.Addr) {
 	return len(l.own) + len(l.lacking), l.lacking
 }
 
-// update takes in what the other members report, and returns this node's report. Its Unheld are the
-// addresses that other nodes have and this one lacks.
+// update takes in what the other members report, and returns this node's report. The report's Unheld are
+// the addresses that other nodes have and this one lacks.
 func (l *addressList) update(members []cluster.MemberStatus, now time.Time) cluster.Addresses {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 // guarantees that this stops when the lease in the last Desired ends. Its methods are safe for
 // concurrent use, before, during and after Run.
 //
-// It may also be a Fence, a guard or a Watcher. ARP is all three.
+// It may also be a Fence, a guard or a Watcher. The Announcer that ARP returns is all three.
 type Announcer interface {
 	// Run carries out the desired state until ctx ends, and then gives up the addresses.
 	Run(ctx context.Context) error
@@ -36,10 +36,10 @@ type Announcer interface {
 type AnnouncerState struct {
 	Held      bool      // this node accepts packets for every address that it can hold, at least one
 	Since     time.Time // when Held last became true
-	Answering bool      // it may be attracting traffic
+	Answering bool      // this node may be attracting traffic
 	Clear     bool      // nothing of the addresses is left here
-	Connected bool      // it has a link to the network of at least one address
-	// Problems has an entry for each address that it can not hold.
+	Connected bool      // this node has a link to the network of at least one address
+	// Problems has an entry for each address that this node can not hold.
 	Problems []vip.AddressProblem
 }
 
@@ -95,7 +95,7 @@ type Watcher interface {
 	SeparateLink() bool
 }
 
-// optional returns a as a T, or one that does nothing.
+// optional returns a as a T if a implements T, and otherwise a T that does nothing.
 func optional[T any](a Announcer) T {
 	if t, ok := a.(T); ok {
 		return t

@@ -14,7 +14,7 @@ import (
 type arp struct {
 	*vip.VIP
 	node netip.Addr
-	// Each user has its own watch, since each sets its own tasks.
+	// Fallback and reach.Monitor each have their own watch, since each sets its own tasks.
 	forFallback, forReach *vip.NetworkWatch
 }
 

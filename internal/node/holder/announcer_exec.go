@@ -15,10 +15,10 @@ import (
 	"pen/vip"
 )
 
-// Exec is the Announcer that has a program tell a cloud provider. The provider does not know the
-// lease, so traffic may still arrive after its end; the fence then drops it.
+// Exec is the Announcer that runs a program to move the addresses at a cloud provider. The provider does
+// not know the lease, so traffic may still arrive after the lease has ended; the fence then drops it.
 type Exec struct {
-	Announcer // has the addresses in the kernel; translated if there are none
+	Announcer // holds the addresses in the kernel; a *translated if the kernel holds none
 	Fence
 
 	mover   *cloud.Mover
@@ -27,9 +27,9 @@ type Exec struct {
 
 var _ guard = (*Exec)(nil)
 
-// NewExec returns an Exec that runs file with the environment env. kernel holds the addresses. It is
-// nil where the provider translates them. report is told this node's standing, and why it should
-// leave them to another.
+// NewExec returns an Exec that runs file with the environment env. kernel holds the addresses, and is
+// nil where the provider translates them. report is called with this node's standing, and with the
+// reason, if any, why the node should leave the addresses to another.
 func NewExec(
 	kernel Announcer,
 	addresses []vip.Address,
@@ -94,7 +94,8 @@ func (e *Exec) relayChanges(ctx context.Context) {
 	}
 }
 
-// SetDesired implements Announcer. Taking counts as answering, and so ends when a transfer begins.
+// SetDesired implements Announcer. The program's attempts to take the addresses count as answering, and
+// so end when a transfer begins.
 func (e *Exec) SetDesired(d vip.Desired) {
 	e.Announcer.SetDesired(d)
 	if !d.Hold || !d.Answer {
@@ -134,7 +135,7 @@ func (e *Exec) GuardConns(conns []*os.File, released func(term uint64) []byte) {
 	optional[guard](e.Announcer).GuardConns(conns, released)
 }
 
-// Status returns how the program has fared.
+// Status returns the results of the program's runs.
 func (e *Exec) Status() cloud.Status { return e.mover.Status() }
 
 // translated stands for an address that the provider translates to the node's own. The kernel has

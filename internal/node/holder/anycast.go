@@ -31,9 +31,9 @@ type anycast struct {
 	announcer Announcer
 	log       *slog.Logger
 
-	reliefSince time.Time // see isRelieved; guarded by Owner.reporting
+	reliefSince time.Time // since when another node could take this drained node's traffic; guarded by Owner.reporting
 
-	mu       sync.Mutex // guards obstacle; held while it is passed on, so that the newest wins
+	mu       sync.Mutex // guards obstacle; held during SetDesired, so that the newest state wins
 	obstacle string     // why nothing is announced; empty: the node is ready
 }
 
@@ -41,7 +41,7 @@ func newAnycast(a Announcer, log *slog.Logger) *anycast {
 	return &anycast{announcer: a, log: log, obstacle: "starting"}
 }
 
-// set announces the addresses, or withdraws them for the given reason.
+// set announces the addresses if obstacle is empty, and otherwise withdraws them for that reason.
 func (a *anycast) set(obstacle string) {
 	a.mu.Lock()
 	before := a.obstacle
@@ -99,7 +99,7 @@ func (o *Owner) anycastObstacle(r Readiness) cluster.Fitness {
 	return cluster.Fitness{Cause: i.Cause, Text: i.Text}
 }
 
-// isRelieved reports whether a drained node may withdraw: another has announced for as long as the
+// isRelieved reports whether a drained node may withdraw: another node has announced for as long as the
 // router needs, and has reported since. An earlier report may be the last of a dead node.
 func (a *anycast) isRelieved(s cluster.NodeStatus) bool {
 	self, _ := s.Find(s.Self.String()) // the zero value will do for a node that is no member
@@ -152,7 +152,7 @@ func (o *Owner) awaitWithdrawal(ctx context.Context) {
 // AnycastStatus is whether a node attracts traffic for its anycast addresses.
 type AnycastStatus struct {
 	Announced bool   `json:"announced"`
-	Why       string `json:"why,omitempty"` // it does not
+	Why       string `json:"why,omitempty"` // why the addresses are not announced
 }
 
 func (a *anycast) status() *AnycastStatus {

@@ -13,21 +13,21 @@ import (
 // Readiness is the local state that determines whether this node is eligible to hold the addresses.
 type Readiness struct {
 	Role      Role
-	Unmet     error                // of the first Condition that is not met
+	Unmet     error                // the error of the first Condition that is not met
 	Behind    uint64               // commands that are committed and not applied here
-	Addresses int                  // how many a holder should have
-	Problems  []vip.AddressProblem // one for each of them that this node can not hold
+	Addresses int                  // how many addresses a holder should have
+	Problems  []vip.AddressProblem // one for each address that this node can not hold
 	Disk      error                // see cluster.Self.DiskFault
 	Impaired  cluster.Impairment   // see Impairments
-	Overdue   bool                 // it is Leaving, and could take the addresses back from a failed successor
+	Overdue   bool                 // this node is Leaving, and could take the addresses back from a failed successor
 }
 
 // maxApplyLag is how many commands an eligible node may be behind. One round trip is enough to catch up
 // on this number.
 const maxApplyLag = 1024
 
-// notReady returns why this node could hold nothing at all, whatever its interfaces are like. Its Text
-// is empty if the node could.
+// notReady returns why this node could hold nothing at all, whatever its interfaces are like. The result's
+// Text is empty if there is no such reason.
 func (r Readiness) notReady() cluster.Fitness {
 	switch {
 	case r.Role.Stopping:
@@ -46,7 +46,7 @@ func (r Readiness) notReady() cluster.Fitness {
 	return cluster.Fitness{}
 }
 
-// unimpaired is Fitness without Disk and Impaired, which package cluster keeps.
+// unimpaired is like Fitness, but ignores Disk and Impaired, which package cluster adds by itself.
 func (r Readiness) unimpaired() cluster.Fitness {
 	if f := r.notReady(); f.Text != "" {
 		return f
@@ -107,5 +107,5 @@ func (r Readiness) UnmetByFault() error {
 	return r.Unmet
 }
 
-// ErrNotOpen is the Starting error of the data plane.
+// ErrNotOpen is the Starting error of a node whose data plane has not opened its listeners yet.
 var ErrNotOpen = Starting(errors.New("the listeners are not open yet"))

@@ -49,7 +49,7 @@ type Fallback struct {
 	Eligible func() bool
 	Drained  func() bool
 	// Configured reports whether fallback is what the configuration asks for, and Forbidden whether
-	// it says `quorum_loss hold`. With more than two peers neither may be true.
+	// it says `quorum_loss hold`. With more than two peers, both may be false.
 	Configured, Forbidden func() bool
 	Announce              func()
 	AnnounceDelay         time.Duration // see Delays.Announce
@@ -62,7 +62,7 @@ type Fallback struct {
 	wakeup  wait.Signal // triggers an evaluation
 
 	mu           sync.Mutex        // guards what follows
-	heartbeat    time.Duration     // as of the last evaluation; only evaluate changes it
+	heartbeat    time.Duration     // the heartbeat timeout as of the last evaluation; only evaluate changes it
 	holdLimit    time.Duration     // as of the last evaluation, see cluster.PeerEvidence.HoldLimit
 	grantTime    time.Duration     // as of the last evaluation, see cluster.GrantTime
 	holding      cluster.HoldBasis // changed only by setHolding
@@ -70,18 +70,18 @@ type Fallback struct {
 	confirmed    time.Time         // when the evidence last allowed holding the address
 	lastRun      time.Time         // when evaluate last ran
 	runningSince time.Time         // since when evaluate has run without a gap
-	waitedAt     time.Time         // of the last evaluation that allowed no probe for the address
+	waitedAt     time.Time         // when an evaluation last decided to wait, and so not to probe for the address
 	aliveSentAt  time.Time         // when SendAlive was last called
-	term         uint64            // of the lease, while holding is HoldsQuorum
+	term         uint64            // the lease's term, while holding is HoldsQuorum
 	holdTime     time.Duration     // for how long this node may hold, from confirmed on
-	before       uint64            // the last grant's term; after is the term of the lease that it became, see Follows
-	after        uint64
-	since        time.Time // when the grant began
-	votesBlocked bool      // pair.SetActive is on
-	logged       bool      // the grant has been logged
-	enabled      bool      // see updateEnabled
-	blocksThird  bool      // it has been enabled ever since this was a pair without a learner
-	orderedAt    time.Time // see Order; zero: there is no order
+	before       uint64            // the term of the last grant that became a lease, see Follows
+	after        uint64            // the term of that lease
+	since        time.Time         // when the grant began
+	votesBlocked bool              // pair.SetActive is on
+	logged       bool              // the grant has been logged
+	enabled      bool              // see updateEnabled
+	blocksThird  bool              // fallback has been enabled ever since the cluster was a pair without a learner
+	orderedAt    time.Time         // see Order; zero: there is no order
 	decision     cluster.Decision
 	changed      chan struct{}
 	count        uint64 // grants that lasted long enough to be logged
@@ -189,9 +189,10 @@ func (f *Fallback) extend(now time.Time) {
 	}
 }
 
-// startGrant begins a grant, valid for lasts but at most a heartbeat timeout unless evaluate
-// renews it. That is twice as long as a lease: takeovers are slower without a quorum, so a busy
-// machine can be given more slack. It is called with mu held.
+// startGrant begins a grant, unless the cluster refuses to block this node's votes. The grant is valid for
+// lasts, but at most for a heartbeat timeout, unless evaluate renews it. A heartbeat timeout is twice as
+// long as a lease: takeovers are slower without a quorum, so a busy machine can be given more slack.
+// It is called with mu held.
 func (f *Fallback) startGrant(now time.Time, right cluster.HoldBasis, term uint64, lasts time.Duration) {
 	if !f.pair.SetActive(true) {
 		return
@@ -240,8 +241,8 @@ func (f *Fallback) ElectedIn(term uint64) bool {
 	return f.holding != cluster.HoldsChallenger || f.grant.Term != term
 }
 
-// Follows reports whether the lease of the later term is what a grant of the earlier
-// one has turned into, without a break.
+// Follows reports whether a grant of the term before has turned into the lease of the term after, without
+// a break.
 func (f *Fallback) Follows(before, after uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -259,8 +260,8 @@ func (f *Fallback) Enabled() bool {
 // updateEnabled returns whether fallback is enabled now. A pair that reloads a longer list of peers
 // keeps it until the third node has become a learner, which may take days.
 //
-// Beside a learner, fallback can stay enabled but not become so: once this node, or its previous
-// process, has reported it as disabled, the learner may have been given a vote.
+// Beside a learner, fallback can stay enabled, but cannot be turned on: once this node, or its previous
+// process, has reported fallback as disabled, the learner may have been given a vote.
 func (f *Fallback) updateEnabled(seen cluster.PeerEvidence) bool {
 	configured, forbidden := f.Configured(), f.Forbidden()
 	f.mu.Lock()
@@ -274,8 +275,8 @@ func (f *Fallback) updateEnabled(seen cluster.PeerEvidence) bool {
 	return f.enabled
 }
 
-// Order records an operator's word that the other node is off, see cluster.Evidence.Ordered, or
-// withdraws it. It stands until the other node is back, or this process ends.
+// Order records or withdraws an operator's declaration that the other node is off, see
+// cluster.Evidence.Ordered. The order stands until the other node is back, or this process ends.
 func (f *Fallback) Order(on bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -286,8 +287,9 @@ func (f *Fallback) Order(on bool) {
 	f.wakeup.Send()
 }
 
-// expireOrder ends an order once the other node has been heard, unless it abstains. A grant keeps
-// it until the nodes have agreed on a holder, so that the address stays up. It is called with mu held.
+// expireOrder ends an order once the other node has been heard, unless that node abstains. During a grant
+// the order lasts until the nodes have agreed on a holder, so that the address stays up. It is called
+// with mu held.
 func (f *Fallback) expireOrder(now time.Time, seen cluster.PeerEvidence) {
 	if !withoutQuorum(f.holding) &&
 		(!seen.Pair || (!seen.Abstains && seen.Path != "" && seen.Silence < now.Sub(f.orderedAt))) {
@@ -335,7 +337,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 
 	f.mu.Lock()
 	was := f.holding
-	if now.Sub(f.lastRun) > 2*f.heartbeat { // a suspension; shorter than any silence that allows a takeover
+	if now.Sub(f.lastRun) > 2*f.heartbeat { // this process was paused; the limit is below any silence that allows a takeover
 		f.runningSince = now
 	}
 	f.lastRun = now
@@ -407,7 +409,7 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	}
 	f.pair.SetStatus(self)
 	probeTasks := vip.ProbeTasks{Gateway: enabled, Beacon: withoutQuorum(right)}
-	replied := seen.HearsUs && seen.HearsUsAge < f.heartbeat // which is as good as the gateway, and costs no ARP
+	replied := seen.HearsUs && seen.HearsUsAge < f.heartbeat // the peer's reply is as good as the gateway's, and costs no ARP
 	probeTasks.Hurry = withoutQuorum(right) && !replied && limit < cluster.FallbackHoldTime(f.heartbeat)
 	if right == cluster.HoldsNothing {
 		probeTasks.Probe = d.ProbeInterval
@@ -424,7 +426,7 @@ func (f *Fallback) interval(right cluster.HoldBasis, probing bool, seen cluster.
 	case right == cluster.HoldsQuorum, right == cluster.HoldsNothing && seen.Silence < f.heartbeat/2:
 		return ticks.Until(min(checkQuorum, f.heartbeat/5))
 	case right == cluster.HoldsNothing && seen.Silence < f.heartbeat:
-		return min(checkNoQuorum, f.heartbeat-seen.Silence) // probing begins then
+		return min(checkNoQuorum, f.heartbeat-seen.Silence) // wake when probing is due to begin
 	}
 	return checkNoQuorum
 }
@@ -453,14 +455,14 @@ func (f *Fallback) wouldAcquireIfEligible(e cluster.Evidence) bool {
 	return e.Holds == cluster.HoldsNothing && (action == cluster.ActProbe || action == cluster.ActAcquire)
 }
 
-// act does what was decided. It is called with mu held.
+// act carries out the decision d. newest is the newest term that this node knows. It is called with mu held.
 func (f *Fallback) act(now time.Time, l cluster.Lease, e cluster.Evidence, d cluster.Decision, newest uint64) {
 	switch {
 	case d.Act == cluster.ActKeep && withoutQuorum(f.holding):
 		if !time.Now().Before(f.grant.Until) {
 			f.notify() // the grant has lapsed during a stall, and the Holder may have ended its term
 		}
-		lasts := max(f.grantTime, f.grant.Until.Sub(now)) // the kernel may have the longer time already
+		lasts := max(f.grantTime, f.grant.Until.Sub(now)) // never shorten a grant: the kernel may have its deadline already
 		f.confirmed, f.holdTime, f.grant.Until = now, d.HoldTime, now.Add(min(lasts, d.HoldTime))
 	case d.Act == cluster.ActKeep && l.Valid:
 		f.term = l.Term
@@ -480,7 +482,8 @@ func (f *Fallback) act(now time.Time, l cluster.Lease, e cluster.Evidence, d clu
 // unblockVotes lets this node vote and acknowledge again, once it has a lease, or its grant has
 // expired and the address is removed. It is called with mu held.
 func (f *Fallback) unblockVotes(now time.Time, l cluster.Lease, s AnnouncerState) {
-	// A leader that fallback would not let keep the address has a lease, but holds nothing here.
+	// A leader can have a lease while holding is HoldsNothing, if it could not keep the address without
+	// a quorum.
 	expired := f.holding == cluster.HoldsNothing && !now.Before(f.grant.Until)
 	leased := (f.holding == cluster.HoldsQuorum || expired) && l.Valid && !f.aboutToEnd(l, now)
 	gone := expired && s.Clear && !s.Answering
@@ -490,7 +493,8 @@ func (f *Fallback) unblockVotes(now time.Time, l cluster.Lease, s AnnouncerState
 	}
 }
 
-// report logs what changed. It is called with mu held.
+// report logs and counts the grants that last, and logs new decisions of a standby without a quorum.
+// It is called with mu held.
 func (f *Fallback) report(now time.Time, d cluster.Decision, was cluster.HoldBasis, decisionChanged bool, e cluster.Evidence) {
 	switch {
 	case withoutQuorum(f.holding) && !f.logged && (f.holding == cluster.HoldsChallenger || now.Sub(f.since) > f.heartbeat):
@@ -501,7 +505,7 @@ func (f *Fallback) report(now time.Time, d cluster.Decision, was cluster.HoldBas
 	case withoutQuorum(was) && f.holding == cluster.HoldsNothing && f.logged:
 		f.logged = false
 		f.log.Warn("HOLDER(fallback) ends", "why", d.Why, "alone", now.Sub(f.since).Round(time.Millisecond))
-	case withoutQuorum(was) && d.Act == cluster.ActRelease: // so soon that its beginning was not logged
+	case withoutQuorum(was) && d.Act == cluster.ActRelease: // the grant ended before it was logged
 		f.log.Info("the address is not kept without a quorum", "why", d.Why)
 	case decisionChanged &&
 		f.holding == cluster.HoldsNothing &&

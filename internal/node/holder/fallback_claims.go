@@ -22,7 +22,7 @@ func (f *Fallback) addrClaimed(e cluster.Evidence, s AnnouncerState, net vip.Pro
 		return f.outlivesPeer(age, e, hb)
 	}
 	if e.Holds == cluster.HoldsChallenger && net.Claimed.Before(f.since) {
-		return false // s.Since is of an earlier term until the address is held, and after a drain
+		return false // s.Since would not do: it is of an earlier term until the address is held, and after a drain
 	}
 	return net.Claimed.After(s.Since.Add(f.AnnounceDelay))
 }
@@ -37,7 +37,8 @@ func (f *Fallback) claimExpiredFor(e cluster.Evidence, net vip.ProbeResult, now 
 	return max(min(age-claimValid, now.Sub(f.waitedAt)), time.Nanosecond)
 }
 
-// outlivesPeer reports whether a claim of that age is too new for a peer that died when it fell silent.
+// outlivesPeer reports whether a claim of that age is too recent to come from a peer that died when it fell
+// silent.
 func (f *Fallback) outlivesPeer(age time.Duration, e cluster.Evidence, hb time.Duration) bool {
 	return age < e.Silence-hb-f.AnnounceDelay
 }

@@ -1,9 +1,9 @@
 // Package holder decides when this node answers for the virtual addresses, and orders the steps of
 // taking and releasing them. Owner combines the parts: Holder follows the lease from term to term,
-// Fallback supplies leases when a two-node cluster has no quorum, and Readiness says what this node
-// could hold. An Announcer brings the traffic to this node.
+// Fallback supplies leases when a two-node cluster has no quorum, and Readiness says how many
+// addresses this node could hold. An Announcer brings the traffic to this node.
 //
-// Which node holds them is decided in package cluster: by an election, or for a transfer in
+// Which node holds the addresses is decided in package cluster: by an election, or for a transfer in
 // cluster/successor.go.
 package holder
 
@@ -41,32 +41,34 @@ type Holder struct {
 	Traffic traffic
 	Log     *slog.Logger
 
-	HeartbeatTimeout func() time.Duration // the timeout, as it is now
+	HeartbeatTimeout func() time.Duration // returns the current value, which a reload can change
 	// Eligible reports whether this node may take the addresses now.
 	Eligible func() bool
-	// Mandatory returns why this node may not even keep them; nil: it always may. Changed signals
-	// a change.
+	// Mandatory returns why this node may not even keep the addresses that it holds. It is checked at
+	// each change and renewal of the lease. If Mandatory is nil, the node may always keep them.
 	Mandatory Condition
 	// NewLeader reports whether another node leads by now, in a later term.
 	NewLeader func(term uint64) bool
-	// SuccessorHolds reports whether that new leader also holds the addresses.
+	// SuccessorHolds reports whether the leader of a later term holds the addresses.
 	SuccessorHolds func(term uint64) bool
-	// SuccessorTakes reports whether it has taken them, or can be expected to.
+	// SuccessorTakes reports whether the leader of a later term has taken the addresses, or can be
+	// expected to.
 	SuccessorTakes func(term uint64) bool
 	// Superseded reports whether another node has held the addresses during a suspension.
 	Superseded func(cluster.Suspension) bool
 	// Resigning reports whether this process is about to end.
 	Resigning func() bool
-	// Unfenced says that the kernel has no address whose loss would stop the connections.
+	// Unfenced is set if the kernel holds no virtual address, as when a provider translates it. The
+	// connections of a suspension then still get their packets.
 	Unfenced bool
 	// Continues reports whether the lease of term after follows the lease of term before without a
-	// break. If it is nil, no lease does.
+	// break. If Continues is nil, every new term is a break.
 	Continues func(before, after uint64) bool
 	// BeforeServe is called when a term begins, before clients are served; may be nil.
 	BeforeServe func(term uint64)
 	// Drain keeps the connections after a transfer; nil: they are reset.
 	Drain Drain
-	// OnLease is called whenever the time for which this node serves is set; may be nil.
+	// OnLease is called whenever the Holder sets or extends the time until which this node serves; may be nil.
 	OnLease func()
 	// OnEvent is called when a term begins, is ending, and has ended.
 	OnEvent func(e Event, term uint64)
@@ -78,7 +80,7 @@ type Holder struct {
 	overdue atomic.Bool
 
 	released    uint64    // the last term whose release was announced
-	heldUntil   time.Time // see hold; long before a suspension if the process was frozen
+	heldUntil   time.Time // the deadline that hold last set; long before the suspension if the process was frozen
 	suspensions suspensions
 }
 
@@ -101,13 +103,13 @@ func (h *Holder) Run(ctx context.Context) {
 func EligibilityPoll(heartbeatTimeout time.Duration) time.Duration { return heartbeatTimeout / 4 }
 
 // awaitTerm waits until this node may take the addresses, and returns the term. It returns false
-// when ctx ends first, or a drain that has followed a suspension.
-// silent reports whether this node has stopped attracting traffic.
+// if ctx ends first, or if a suspension has turned into a drain and that drain is over.
+// silent reports whether this node has stopped attracting traffic, and so may release a term.
 func (h *Holder) awaitTerm(ctx context.Context, silent func(AnnouncerState) bool) (term uint64, ok bool) {
 	for ctx.Err() == nil {
 		changed := h.Changed()
 		l := h.Lease()
-		if l.Valid && l.CaughtUp && h.Eligible() && h.hasLease() { // again: a transfer may have begun
+		if l.Valid && l.CaughtUp && h.Eligible() && h.hasLease() { // read the lease again: a transfer may have begun during Eligible
 			return l.Term, true
 		}
 		if s := h.Suspension(); !s.IsZero() && h.followSuspension(ctx, s, l) {
@@ -119,7 +121,7 @@ func (h *Holder) awaitTerm(ctx context.Context, silent func(AnnouncerState) bool
 			h.release(l.Term)
 		}
 		var look <-chan time.Time
-		if l.Valid || !h.Suspension().IsZero() { // poll: Changed signals neither Eligible nor the time
+		if l.Valid || !h.Suspension().IsZero() { // poll: Changed signals neither a change of Eligible nor the end of a time limit
 			look = time.After(EligibilityPoll(h.HeartbeatTimeout()))
 		}
 		select {
@@ -136,15 +138,15 @@ type termEnd uint8
 
 const (
 	endLost     termEnd = iota // the lease is over
-	endTransfer                // it is being given to another node
+	endTransfer                // the leadership is being transferred to another node
 	endStop                    // this process ends
 	endBarred                  // this node may not keep the addresses; the lease goes on
 )
 
-// runTerm is one term of holding the addresses. It returns the term in which that ended, and
-// whether a drain has begun.
+// runTerm holds the addresses for one term, and for the terms that follow it without a break. It returns
+// the last of those terms, and whether a drain has begun.
 func (h *Holder) runTerm(ctx context.Context, term uint64) (last uint64, drains bool) {
-	if !h.suspensions.superseded.IsZero() { // only a late drain sorts out what may outlast another holder
+	if !h.suspensions.superseded.IsZero() { // after another holder, only Drain.Rejoin can tell which connections are still good
 		h.abandon(whySuperseded)
 	}
 	if h.BeforeServe != nil {
@@ -172,8 +174,8 @@ func (h *Holder) runTerm(ctx context.Context, term uint64) (last uint64, drains 
 	return term, drains
 }
 
-// renew keeps the addresses for as long as the lease of that term stands, or one
-// that follows it. It returns the term in which it ended.
+// renew keeps the addresses for as long as the lease of that term is valid, or a lease that follows it
+// without a break. It returns why holding has ended, and in which term.
 func (h *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
 	renew := time.NewTimer(0)
 	defer renew.Stop()
@@ -206,7 +208,7 @@ func (h *Holder) renew(ctx context.Context, term uint64) (termEnd, uint64) {
 	}
 }
 
-// hold lets the clients' packets in, and their bytes out to the servers, for the same time.
+// hold accepts the clients' packets, and relays their bytes to the servers, both until d.Until.
 func (h *Holder) hold(d vip.Desired) {
 	h.Address.SetDesired(d)
 	h.Traffic.RelayUntil(d.Until)
@@ -217,7 +219,7 @@ func (h *Holder) hold(d vip.Desired) {
 }
 
 // waitVIP waits until the addresses' state satisfies done. It gives up after Delays.Transfer; the
-// Announcer then stops by itself, with the lease.
+// Announcer then stops by itself when the lease ends.
 func (h *Holder) waitVIP(done func(AnnouncerState) bool) {
 	late := time.NewTimer(h.Address.Delays().Transfer)
 	defer late.Stop()
@@ -235,12 +237,12 @@ func (h *Holder) waitVIP(done func(AnnouncerState) bool) {
 	}
 }
 
-// hasLease reports whether this node has the lease again.
+// hasLease reports whether this node has a valid lease, of any term.
 func (h *Holder) hasLease() bool { l := h.Lease(); return l.Valid }
 
 func (h *Holder) pollInterval() time.Duration { return h.HeartbeatTimeout() / 40 }
 
-// waitFor polls done until it is true, the time most has passed, or ctx ends.
+// waitFor polls done until it is true or ctx ends, but no longer than most.
 func (h *Holder) waitFor(ctx context.Context, most time.Duration, done func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
@@ -286,8 +288,7 @@ func (h *Holder) transfer(ctx context.Context, term uint64) (drains bool) {
 	return false
 }
 
-// stop gives the addresses up because this process ends and no other node has
-// taken them.
+// stop gives the addresses up because this process ends, and no other node has taken them.
 func (h *Holder) stop(term uint64) {
 	h.stopAnswering(term)
 	h.resetConns(term)
@@ -299,13 +300,13 @@ func (h *Holder) stop(term uint64) {
 func (h *Holder) barred() bool { return h.Mandatory != nil && h.Mandatory() != nil }
 
 // withdraw gives the addresses up whether or not another node takes them. It announces no release:
-// a released term never has a lease again, and this node may be the next to pass.
+// a released term never has a lease again, and this node may be the first to meet Mandatory again.
 func (h *Holder) withdraw(term uint64) {
 	h.resetConns(term)
 	h.removeAddrs(term)
 }
 
-// release tells the cluster that this node does not answer for the rest of the term.
+// release tells the cluster that this node will not answer for the addresses in the rest of the term.
 func (h *Holder) release(term uint64) {
 	h.released = term
 	h.AnnounceRelease(term)
@@ -321,14 +322,14 @@ func (h *Holder) stopAnswering(term uint64) {
 	h.waitVIP(func(s AnnouncerState) bool { return !s.Answering })
 }
 
-// resetConns resets all connections. While the addresses are here the resets reach the
-// clients.
+// resetConns resets all connections. Call it before removeAddrs: the resets reach the clients only
+// while the addresses are here.
 func (h *Holder) resetConns(term uint64) {
 	h.OnEvent(TermEnding, term)
 	h.Traffic.SetMode(proxy.Standby)
 }
 
-// removeAddrs takes the addresses away.
+// removeAddrs stops relaying, removes the addresses, and waits until they are gone.
 func (h *Holder) removeAddrs(term uint64) {
 	h.Address.SetDesired(vip.Desired{Term: term})
 	h.Traffic.RelayUntil(time.Now())

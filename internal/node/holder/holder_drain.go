@@ -17,8 +17,8 @@ type Drain interface {
 	// Begin is called when the successor holds the addresses, and reports whether a drain has begun.
 	// If so, Serve and Finish follow.
 	Begin(ctx context.Context) bool
-	// CanRejoin reports whether the connections of a suspension could drain behind another holder, and
-	// whether both nodes are ready for that. Rejoin is then called instead of Begin.
+	// CanRejoin reports whether the connections of a suspension could ever drain behind another holder,
+	// and whether both nodes are ready for that now. If they are, Rejoin is called instead of Begin.
 	CanRejoin() (ever, now bool)
 	Rejoin(ctx context.Context) bool
 	// Serve returns when the drain is over or ctx ends. Meanwhile it calls allow with each time until
@@ -27,14 +27,15 @@ type Drain interface {
 	// Finish is called last. resumed says that this node holds the addresses again, and so keeps the
 	// connections.
 	Finish(resumed bool)
-	// CallOff is called when a term ends without a drain, for which a move may have been prepared.
+	// CallOff is called when a term ends without a drain. It undoes any preparation for one.
 	CallOff()
 	// Wait returns when no drain is in progress, or ctx ends.
 	Wait(ctx context.Context)
 }
 
-// beginDrain reports whether a drain has begun. That needs the successor, which may have failed just
-// after it took the addresses, so it gives up when this node has regained the lease.
+// beginDrain calls begin, and reports whether a drain has begun. begin waits for the successor, which may
+// have failed just after it took the addresses. So begin is cancelled once regained reports that this
+// node has the lease again.
 func (h *Holder) beginDrain(ctx context.Context, begin func(context.Context) bool, regained func() bool) bool {
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -48,8 +49,8 @@ func (h *Holder) beginDrain(ctx context.Context, begin func(context.Context) boo
 }
 
 // drain lets packets pass, without answering for the addresses, until the drain that followed the
-// term is over. If this node may take the addresses first, it returns the new term, and the
-// connections stay.
+// term is over. If this node may take the addresses again before that, drain returns the new term,
+// and the connections stay.
 func (h *Holder) drain(ctx context.Context, term uint64) (next uint64, resumed bool) {
 	ctx, end := context.WithCancel(ctx)
 	var serving sync.WaitGroup
@@ -85,7 +86,8 @@ func (o *Owner) Unfit() error {
 }
 
 // yield transfers the addresses to a node that reaches servers or clients that this node does not
-// reach, see reach.Monitor.
+// reach, see reach.Monitor. Unless drain is set, Unfit returns why during the transfer, so that the
+// connections are reset.
 func (o *Owner) yield(ctx context.Context, to cluster.ID, why string, drain bool) error {
 	if !drain {
 		o.yielding.Store(&why)

@@ -16,7 +16,7 @@ import (
 // the addresses go at once, but the connections stay until they are known to be useless. Resetting
 // them sooner would gain nothing, since without the addresses no reset reaches a client.
 
-// lastLease is the last renewal with which this node has served.
+// lastLease records when the lease of this node was last renewed, and the state at that time.
 type lastLease struct {
 	mu   sync.Mutex // guards the rest
 	at   time.Time
@@ -24,7 +24,7 @@ type lastLease struct {
 }
 
 // LastLease returns when this node's lease was last renewed, and the state that it had applied by then.
-// A suspended node has missed what came later.
+// A suspended node may have missed later changes of the state.
 func (o *Owner) LastLease() (time.Time, *state.View) {
 	o.lastLease.mu.Lock()
 	defer o.lastLease.mu.Unlock()
@@ -43,11 +43,11 @@ func (o *Owner) noteLease() {
 type suspensions struct {
 	current          atomic.Pointer[cluster.Suspension] // nil: none
 	resumed, expired atomic.Uint64
-	waived           atomic.Bool // the current one follows maxComebacks, or is superseded
+	waived           atomic.Bool // the node does not ask for the addresses back: it has had maxComebacks, or is superseded
 
-	refusing   bool                    // the data plane is Suspended
-	superseded time.Time               // when it learned of another holder; zero: it has not
-	comebacks  [maxComebacks]time.Time // when the last ones ended in a later term, newest first
+	refusing   bool                    // the data plane has been put into the mode proxy.Suspended
+	superseded time.Time               // when this node learned of another holder; zero: it knows of none
+	comebacks  [maxComebacks]time.Time // the last times at which a suspension ended with a later term, newest first
 }
 
 // A node that is deposed again and again, as by a bad cable or an overloaded machine, stops asking for
@@ -95,8 +95,8 @@ func (h *Holder) suspend(term uint64) {
 	h.OnChange()
 }
 
-// followSuspension decides about the kept connections of a node that can not begin a term with l. It
-// reports whether they have begun to drain.
+// followSuspension decides whether the connections of a suspension are kept, drained or reset, while the
+// lease l does not let this node begin a term. It reports whether they have begun to drain.
 func (h *Holder) followSuspension(ctx context.Context, s cluster.Suspension, l cluster.Lease) (drains bool) {
 	if h.suspensions.superseded.IsZero() && h.Superseded(s) {
 		h.suspensions.superseded = time.Now()
@@ -105,7 +105,8 @@ func (h *Holder) followSuspension(ctx context.Context, s cluster.Suspension, l c
 	}
 	superseded := !h.suspensions.superseded.IsZero()
 	var mayRejoin, ready bool
-	// The other nodes warn of a silent node's connections for a limited time, so none may return later.
+	// The other nodes warn operators of a silent node's connections for a limited time, so those
+	// connections must not return later.
 	if superseded && h.Drain != nil && time.Since(h.suspensions.superseded) < rejoinTime && time.Since(h.heldUntil) < cluster.MaxSuspension {
 		mayRejoin, ready = h.Drain.CanRejoin()
 	}
@@ -128,7 +129,8 @@ func (h *Holder) followSuspension(ctx context.Context, s cluster.Suspension, l c
 	return false
 }
 
-// rejoinTime is how long a node that has learned of another holder waits for its links and its log.
+// rejoinTime is how long a node that has learned of another holder keeps its connections, while it
+// waits for its links and its log to be ready for a drain.
 const rejoinTime = 10 * time.Second
 
 const whySuperseded = "another node has taken the addresses"

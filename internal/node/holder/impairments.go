@@ -9,21 +9,21 @@ import (
 	"pen/cluster"
 )
 
-// The sources of impairments that the Owner has itself.
+// The sources of impairments within this package.
 const (
 	sourceServices  = "services"
 	sourceReach     = "reach"
 	sourceStandBack = "stand back" // the prefix of the sources that are no fault
 )
 
-// SourceDoctor names the impairments that last only while another node is known to be better. They
-// also withdraw anycast addresses.
+// SourceDoctor is the source of the impairments that last only while another node is known to be better.
+// They also withdraw anycast addresses.
 const SourceDoctor = "doctor"
 
 // The sources whose cause is not cluster.Impaired.
 const (
 	SourceTrack   = "track"  // a failed check with `track_all_down serve`
-	SourceRunAs   = "run as" // the tracked checks among its programs fail by themselves
+	SourceRunAs   = "run as" // programs cannot run as the configured user; tracked checks then report their own failure
 	SourceSurvive = "survive"
 )
 
@@ -52,7 +52,7 @@ func (i *Impairments) Source(name string) func(why string) {
 	}
 }
 
-// set replaces the reason of a source. One without a text clears it.
+// set replaces the reason of a source. A reason with an empty Text clears it.
 func (i *Impairments) set(source string, now cluster.Impairment) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -67,7 +67,7 @@ func (i *Impairments) set(source string, now cluster.Impairment) {
 	i.publish(i.sum())
 }
 
-// sum returns all texts with the worst cause. The caller holds mu.
+// sum joins the texts of all reasons, and gives the result their worst cause. The caller holds mu.
 func (i *Impairments) sum() cluster.Impairment {
 	var worst cluster.Cause
 	var texts []string
@@ -80,7 +80,7 @@ func (i *Impairments) sum() cluster.Impairment {
 	return cluster.Impairment{Cause: worst, Text: strings.Join(texts, "; ")}
 }
 
-// hasFault reports whether there is a reason other than for standing back.
+// hasFault reports whether any source other than those of Owner.StandBackFor has a reason.
 func (i *Impairments) hasFault() bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -14,12 +14,12 @@ import (
 	"pen/vip"
 )
 
-// ErrNoAddresses is returned by an Owner without an Announcer when it is asked to hold something.
+// ErrNoAddresses is returned by an Owner without an Announcer when it is asked to hold an address.
 var ErrNoAddresses = errors.New("this node has no address to hold: it is a witness, or its file has no vip")
 
-// An Owner is this node's part in holding the virtual addresses. It tells the cluster what the node
-// could hold, holds the addresses while it has the right to, and gives them to a node that would
-// serve better. Every member has one; without an Announcer it only keeps the role.
+// An Owner is this node's part in holding the virtual addresses. It tells the cluster how many of them
+// the node could hold, holds them while it has a lease or a grant, and transfers them to a node that
+// would serve better. Every member has an Owner; one without an Announcer never begins a term.
 //
 // Its methods are safe for concurrent use, also before and after Run.
 type Owner struct {
@@ -28,7 +28,7 @@ type Owner struct {
 	announcer Announcer // never nil
 
 	roles       RoleKeeper
-	changed     wait.Signal // wakes report
+	changed     wait.Signal // wakes the loop in report
 	impairments *Impairments
 	holder      Holder
 	fallback    *Fallback
@@ -37,11 +37,11 @@ type Owner struct {
 	anycast     *anycast // nil without Config.Anycast
 	lastLease   lastLease
 
-	terms      context.Context // no term begins or goes on after it has ended
+	terms      context.Context // the Holder's context; cancelling it ends the current term, and prevents new ones
 	endTerms   context.CancelFunc
 	termsEnded chan struct{} // closed when the last term has been undone
 
-	yielding  atomic.Pointer[string] // see yield; nil: it is not in progress
+	yielding  atomic.Pointer[string] // the reason of a running transfer that must not drain, see yield; nil: none
 	resigning atomic.Bool            // Resign has been called
 
 	reporting sync.Mutex    // held from evaluating the readiness to reporting it, so that the newest wins
@@ -149,8 +149,8 @@ func (o *Owner) Run(ctx context.Context) (err error) {
 }
 
 // Resign gives up the addresses for good, to another node if one can take them. It returns when
-// they are gone, after a drain if there is one, so that closing the listeners afterwards refuses no
-// client.
+// the addresses are gone, after a drain if there is one, so that closing the listeners afterwards
+// refuses no client.
 func (o *Owner) Resign(ctx context.Context) {
 	o.resigning.Store(true)
 	o.awaitRunningTransfer(ctx)
@@ -180,30 +180,30 @@ func (o *Owner) Resign(ctx context.Context) {
 	}
 }
 
-// awaitRunningTransfer is AwaitHandover for a transfer that has begun for another reason, if there is
-// one. Its drain begins only after the successor leads.
+// awaitRunningTransfer waits for the end of a transfer that Resign did not start, if there is one. That
+// transfer's drain begins only after the successor leads, so Drain.Wait alone would miss it.
 func (o *Owner) awaitRunningTransfer(ctx context.Context) {
 	if o.HasAddresses() && (o.node.Lease().Transferring || o.Role().State == Leaving) {
 		o.AwaitHandover(ctx)
 	}
 }
 
-// AwaitHandover waits until this node's term has ended, for as long as a transfer may take. Its
-// connections have then been reset, or a drain has begun, or the lease has come back.
+// AwaitHandover waits until this node's term has ended, for as long as a transfer may take. The
+// node's connections have then been reset or suspended, or a drain has begun, or the lease has come back.
 func (o *Owner) AwaitHandover(ctx context.Context) {
 	o.holder.waitFor(ctx, 2*o.announcer.Delays().Transfer+o.holder.HeartbeatTimeout(), func() bool {
 		return !o.Role().InTerm() || o.node.Lease().Valid
 	})
 }
 
-// Suspended reports whether this node has lost the addresses, and still keeps its connections. That
-// lasts through Config.BeforeServe.
+// Suspended reports whether this node has lost the addresses, and still keeps its connections. When
+// the next term begins, the result stays true until Config.BeforeServe has returned.
 func (o *Owner) Suspended() bool { return !o.holder.Suspension().IsZero() }
 
-// HasAddresses reports whether this node may ever hold addresses. That does not change.
+// HasAddresses reports whether this node may ever hold addresses. The result never changes.
 func (o *Owner) HasAddresses() bool { return o.cfg.Announcer != nil }
 
-// SetAddresses replaces the addresses, see Announcer.
+// SetAddresses puts a new list of addresses in force, see Announcer.SetAddresses.
 func (o *Owner) SetAddresses(addresses []vip.Address) error {
 	if err := o.announcer.SetAddresses(addresses); err != nil {
 		return err
@@ -213,8 +213,8 @@ func (o *Owner) SetAddresses(addresses []vip.Address) error {
 	return nil
 }
 
-// ExpectAddresses says which addresses this node's file has now. SetAddresses follows once all
-// nodes have the same.
+// ExpectAddresses records the addresses that this node's configuration file lists now. The caller
+// calls SetAddresses once the files of all nodes list the same addresses.
 func (o *Owner) ExpectAddresses(addresses []vip.Address) {
 	o.addresses.setFile(addrsOf(addresses))
 	o.changed.Send()
@@ -227,7 +227,8 @@ func addrsOf(addresses []vip.Address) (all []netip.Addr) {
 	return all
 }
 
-// Fence returns the Announcer's fence, or one that allows nothing and reports the zero state.
+// Fence returns the Announcer's fence. If there is none, the result allows nothing and reports the
+// zero state.
 func (o *Owner) Fence() Fence { return optional[Fence](o.announcer) }
 
 // AnswerReach answers another node's query that begins with reach.Query.
@@ -246,7 +247,7 @@ func (o *Owner) Role() Role {
 	return o.roles.Role()
 }
 
-// onRole logs takeovers and passes each change of the role on.
+// onRole logs the beginning and end of each term, and passes each change of the role to Config.OnRole.
 func (o *Owner) onRole(before, now Role) {
 	switch {
 	case now.Fallback != before.Fallback: // the addresses have not moved; Fallback logs the grants that last

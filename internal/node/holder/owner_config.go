@@ -11,8 +11,8 @@ import (
 	"pen/vip"
 )
 
-// Config is what an Owner works with. Only Announcer, Addresses, Conditions, Mandatory, Drain,
-// ServiceErr, BeforeServe and Hesitates may be left out.
+// Config has the dependencies of an Owner. Only Announcer, Addresses, Anycast, Conditions, Mandatory,
+// Drain, ServiceErr, BeforeServe and Hesitates may be left out.
 type Config struct {
 	Cluster Cluster
 	Traffic Traffic
@@ -23,47 +23,47 @@ type Config struct {
 	// Anycast holds addresses that all nodes have at once. It is nil if there are none, and
 	// whenever there is an Announcer.
 	Anycast Announcer
-	// Conditions must all be met for this node to hold any address. The first that is not gives
-	// the reason. Call Owner.Recheck when one changes, or that takes up to half a second.
+	// Conditions must all be met for this node to hold any address. The first unmet one gives
+	// the reason. A change is noticed within half a second, or at once after Owner.Recheck.
 	Conditions []Condition
 	// Mandatory is a condition that is checked before Conditions. A holder that does not meet it gives
 	// the addresses up at once, even if no other node can take them.
 	Mandatory Condition
-	// ServiceErr returns why a service outside Traffic does not work, which only impairs this node. It
-	// must not block.
+	// ServiceErr returns why a service outside Traffic does not work, or nil. Such an error impairs this
+	// node, but does not keep it from holding the addresses. ServiceErr must not block.
 	ServiceErr func() error
-	// Drain keeps this node's connections after a transfer. Without it they are reset.
+	// Drain keeps this node's connections after a transfer. If it is nil, they are reset.
 	Drain Drain
 	// BeforeServe is called when a term begins. No client is served until it returns.
 	BeforeServe func(term uint64)
-	// Hesitates is asked first whenever this node has the right to begin a term. It may impair the
-	// node, and reports whether to wait a moment for a better holder to turn up.
+	// Hesitates is called whenever this node could begin a term, before its eligibility is checked. It
+	// may impair the node, and reports whether to wait a moment for a better holder to turn up.
 	Hesitates func() bool
 
 	// Settings returns the settings that a reload can change.
 	Settings func() Settings
 	// Now returns the time by the clock of the replicated state.
 	Now func() state.Time
-	// UseDiskState is called on a node of a pair that could take the addresses if it knew the
-	// cluster's settings.
+	// UseDiskState is called on a node of a pair that could take the addresses without a quorum if it
+	// were eligible. If the node does not know the cluster's settings yet, it should load them from disk.
 	UseDiskState func()
 	// OnRole is called for each change of the role, in order. It must not block or call the Owner.
 	OnRole func(before, now Role)
-	// OnMembers is called with the members' status at least twice a second, while this node has the
-	// right to its addresses. The state Holding outlasts that right. It must not block.
+	// OnMembers is called with the members' status at least twice a second, while this node has a
+	// lease or a grant. The state Holding may last a little longer than that. OnMembers must not block.
 	OnMembers func([]cluster.MemberStatus)
 	Log       *slog.Logger
 }
 
-// A Condition returns why this node can hold no address now, or nil. It must not block, and of the
-// Owner may call only Fence and HasAddresses.
+// A Condition returns why this node can hold no address now, or nil. It must not block, and may
+// call no method of the Owner but Fence and HasAddresses.
 type Condition func() error
 
 // Settings are the parts of the configuration that an Owner follows while it runs.
 type Settings struct {
 	HeartbeatTimeout time.Duration
 	// Fallback is set if the configuration asks for fallback, NoFallback if it says `quorum_loss
-	// hold`. With more than two peers neither may be set.
+	// hold`. With more than two peers, both may be false.
 	Fallback, NoFallback bool
 }
 
@@ -91,7 +91,7 @@ type Cluster struct {
 // ClusterOf returns the parts of n that an Owner uses.
 func ClusterOf(n *cluster.Node) Cluster { return Cluster{n, n.Self, n.Transfers, n.Fallback} }
 
-// clusterNode is the part of cluster.Node.
+// clusterNode is what an Owner needs of cluster.Node.
 type clusterNode interface {
 	termLeases
 	ID() string
@@ -105,7 +105,7 @@ type clusterNode interface {
 	TransferBeforeExit(ctx context.Context) error
 }
 
-// clusterSelf is the part of cluster.Self.
+// clusterSelf is what an Owner needs of cluster.Self.
 type clusterSelf interface {
 	SetFitness(cluster.Fitness)
 	SetHolderStatus(cluster.HolderStatus)
@@ -115,7 +115,7 @@ type clusterSelf interface {
 	DiskFault() error
 }
 
-// transfers is the part of cluster.Transfers.
+// transfers is what an Owner needs of cluster.Transfers.
 type transfers interface {
 	HasSuccessor(term uint64) bool
 	SuccessorTakes(term uint64) bool

@@ -17,12 +17,13 @@ import (
 // Status is what an Owner shows to operators.
 type Status struct {
 	Readiness
-	Published cluster.HolderStatus // as the other nodes are told
-	// KeepReason is why this node keeps the addresses although it does not reach everything.
+	Published cluster.HolderStatus // what this node reports to the other nodes
+	// KeepReason is why this node keeps the addresses although it does not reach some servers or clients.
 	KeepReason string
-	// ServerMoves and ClientMoves count the moves away from this node, by what it did not reach.
+	// ServerMoves and ClientMoves count the moves away from this node because it did not reach servers,
+	// and because it did not reach clients.
 	ServerMoves, ClientMoves uint64
-	// Resumed and Expired count the suspensions that ended with a new term, and by their time limit.
+	// Resumed counts the suspensions that ended with a new term, Expired those that reached their time limit.
 	Resumed, Expired uint64
 	Fallback         *FallbackStatus // nil: fallback is neither enabled nor in use
 	Anycast          *AnycastStatus  // nil: there are no anycast addresses
@@ -52,25 +53,25 @@ func (o *Owner) Status() Status {
 	return s
 }
 
-// SettingsKnown says that this node knows the cluster's settings. Until then it holds nothing.
+// SettingsKnown records that this node knows the cluster's settings. Until then the node holds nothing.
 func (o *Owner) SettingsKnown() {
 	if o.HasAddresses() && !o.Role().KnowsSettings() {
 		o.monitor.Joined()
 	}
 	o.roles.Handle(SettingsKnown, 0)
-	o.Recheck() // at once, or a node that reports a moment earlier gets the addresses
+	o.Recheck() // report at once, or else a node that reports a moment earlier gets the addresses
 }
 
-// Impairment returns the function with which the named source says why this node should leave the
-// addresses to another that can hold as many; "" clears its reason.
+// Impairment returns the function with which the named source sets its reason why this node should leave
+// the addresses to another node that can hold as many. An empty reason clears the source's impairment.
 func (o *Owner) Impairment(source string) func(why string) { return o.impairments.Source(source) }
 
-// StandBackFor is Impairment for a reason that is no fault.
+// StandBackFor is like Impairment, but for a reason that is no fault: the node's role stays Standby.
 func (o *Owner) StandBackFor(source string) func(why string) {
 	return o.impairments.Source(sourceStandBack + " for " + source)
 }
 
-// onlyStandsBack reports whether this node would be eligible but for StandBackFor.
+// onlyStandsBack reports whether this node would be eligible but for reasons set through StandBackFor.
 func (o *Owner) onlyStandsBack(r Readiness) bool {
 	if r.Impaired.Cause == "" || o.impairments.hasFault() {
 		return false
@@ -79,7 +80,7 @@ func (o *Owner) onlyStandsBack(r Readiness) bool {
 	return r.Eligible()
 }
 
-// Recheck evaluates the conditions now, and tells the cluster what this node could hold.
+// Recheck evaluates the conditions now, and reports this node's fitness to the cluster.
 func (o *Owner) Recheck() {
 	o.reportReadiness()
 	o.changed.Send()
@@ -92,7 +93,7 @@ func (o *Owner) reportReadiness() Readiness {
 	r, f := o.readiness(), cluster.Unable(cluster.NoVIP)
 	switch {
 	case o.HasAddresses() && o.resigning.Load() && !r.Role.State.InTerm():
-		f = cluster.Unable(cluster.Stopping) // even before the role says so, or an impaired successor hands back
+		f = cluster.Unable(cluster.Stopping) // even before the role is Stopping, or else an impaired successor would hand the addresses back
 	case o.HasAddresses():
 		f = r.unimpaired()
 	case o.anycast != nil:
@@ -108,7 +109,7 @@ func (o *Owner) readiness() Readiness {
 		Role: o.Role(), Behind: o.node.ApplyLag(), Disk: o.self.DiskFault(), Impaired: o.self.Impairment(),
 		Problems: slices.Clip(o.announcer.State().Problems), Overdue: o.holder.overdue.Load() && !o.resigning.Load(),
 	}
-	if !o.holder.reclaim().IsZero() || o.Role().Holds() { // the hold-down is meant to prevent a move
+	if !o.holder.reclaim().IsZero() || o.Role().Holds() { // the hold-down of a flapping link prevents a move here, and must not cause one
 		r = r.withoutHoldDown()
 	}
 	var lacking []netip.Addr
@@ -171,7 +172,7 @@ func (o *Owner) report(ctx context.Context) {
 			o.roles.Ineligible("no vip")
 		case r.Eligible() || o.onlyStandsBack(r):
 			o.roles.Handle(BecameEligible, 0)
-		case !starting && r.Role.KnowsSettings() && r.Role.State != Leaving: // these two may be over by now
+		case !starting && r.Role.KnowsSettings() && r.Role.State != Leaving: // r may be stale, and Joining and Leaving are no faults
 			o.roles.Ineligible(r.Fitness().Text)
 		}
 		o.self.SetHolderStatus(o.holderStatus())
@@ -201,7 +202,7 @@ func (o *Owner) reportAddresses(members []cluster.MemberStatus) {
 func (o *Owner) holderStatus() cluster.HolderStatus {
 	var h cluster.HolderStatus
 	// A transfer waits for Holding, so it is set only once the addresses are here. It stays set if
-	// another program removes one, since that is added again.
+	// another program removes an address, since the Announcer adds that address again.
 	switch r := o.Role(); {
 	case r.State == Holding && !o.Suspended():
 		h.Holding = true
@@ -209,7 +210,7 @@ func (o *Owner) holderStatus() cluster.HolderStatus {
 	case !r.Holds():
 		h.Missing = o.monitor.Neighbours.HolderMissing()
 	}
-	h.Suspension = o.holder.reclaim() // after Holding, or a report in between would have neither
+	h.Suspension = o.holder.reclaim() // read after the role, or else a suspension that begins in between would show neither
 	h.Keeps = !h.Holding && (o.Role().State == Leaving || o.Suspended())
 	if o.anycast != nil {
 		h.FailedServices = len(o.cfg.Traffic.FailedServices())
@@ -245,7 +246,7 @@ func memberBack(returned map[cluster.ID]time.Time, members []cluster.MemberStatu
 }
 
 // updateGuardConns gives the guard the connections on which it announces this node's death, if they
-// differ from before.
+// differ from those in before. It returns the connections that the guard has now.
 func (o *Owner) updateGuardConns(before []cluster.ReleaseConn) []cluster.ReleaseConn {
 	now := o.node.ReleaseConns()
 	slices.SortFunc(now, func(a, b cluster.ReleaseConn) int { return slices.Compare(a.Peer[:], b.Peer[:]) })
@@ -267,7 +268,7 @@ func (o *Owner) updateGuardConns(before []cluster.ReleaseConn) []cluster.Release
 // releaseMessage returns the message that the guard sends if this node dies in that term.
 func (o *Owner) releaseMessage(term uint64) []byte {
 	if !o.fallback.ElectedIn(term) {
-		return nil // a term of fallback, without an election
+		return nil // this node took the addresses in fallback, and was not elected in that term
 	}
 	return o.node.ReleaseMessage(term)
 }

@@ -9,18 +9,19 @@ import (
 	"pen/internal/base/wait"
 )
 
-// orderTimeout is how long an ordered takeover may take, beside the silence that it requires. A
-// node that has just started first reads the settings from its disk.
+// orderTimeout is how long an ordered takeover may take, in addition to the peer's silence that it
+// requires. A node that has just started first reads the settings from its disk.
 const orderTimeout = 5 * time.Second
 
 // ErrStillTaking is TakeOver's result if the term has begun, but the addresses have not arrived. The order
 // stands, since the provider may be slow, or may still send the clients here.
 var ErrStillTaking = errors.New("this node keeps trying to take the address, and serves the clients that reach it")
 
-// TakeOver carries out an operator's word that the other node of a pair is off. It returns when
-// this node holds the addresses, which it then keeps without evidence; after an error other than
-// ErrStillTaking the order is withdrawn.
-// It calls undrain if only a drain keeps this node from the addresses.
+// TakeOver takes the addresses because an operator has declared that the other node of a pair is off.
+// It returns when this node holds the addresses, which it then keeps without evidence. After an error
+// other than ErrStillTaking, the order is withdrawn.
+//
+// It calls undrain if this node is drained, and could otherwise hold the addresses.
 func (o *Owner) TakeOver(ctx context.Context, undrain func(context.Context) error) error {
 	if !o.HasAddresses() {
 		return ErrNoAddresses

@@ -9,12 +9,12 @@ import (
 // the service manager, the metrics and the other nodes.
 type Role struct {
 	State
-	Term     uint64    // in which it last took the addresses
-	Since    time.Time // when it took them; zero: it does not hold them
+	Term     uint64    // the term in which the node last held the addresses
+	Since    time.Time // when the node's current term began; zero: there is none
 	Stopping bool      // the process is about to end
-	Reason   string    // why it has entered Fault; empty in any other state
+	Reason   string    // why the node has entered Fault; empty in any other state
 
-	// Fallback says that its right to the addresses is a grant, not a lease. That is no State: a
+	// Fallback says that the node's right to the addresses is a grant, not a lease. That is no State: a
 	// grant may begin before Acquiring, end before Leaving, and alternate with a lease in between.
 	Fallback bool
 }
@@ -24,14 +24,14 @@ type State uint8
 
 // The states. A node starts in Joining.
 const (
-	Joining    State = iota // it does not know the settings of the cluster
-	Idle                    // it holds nothing, and has not checked its eligibility yet
-	Standby                 // it could hold the addresses
-	Fault                   // it could not
-	Acquiring               // its term has begun, and the kernel does not have the addresses yet
-	Holding                 // they are here
-	Leaving                 // it is releasing the addresses and connections
-	Announcing              // it attracts traffic for anycast addresses, which have no terms
+	Joining    State = iota // the node does not know the settings of the cluster
+	Idle                    // the node holds nothing, and has not checked its eligibility yet
+	Standby                 // the node could hold the addresses
+	Fault                   // the node could not hold all addresses, or has a fault
+	Acquiring               // the node's term has begun, and the kernel does not have the addresses yet
+	Holding                 // the kernel has the addresses
+	Leaving                 // the node is releasing the addresses and connections
+	Announcing              // the node attracts traffic for anycast addresses, which have no terms
 )
 
 // Event is what may change the role of a node.
@@ -41,18 +41,18 @@ type Event uint8
 const (
 	SettingsKnown    Event = iota
 	BecameEligible         // a check found that this node could hold all addresses
-	BecameIneligible       // a check found that it could not
+	BecameIneligible       // a check found that this node could not, or has a fault
 	TermBegan              // this node has the lease and takes the addresses, see Holder
 	AddressesUp            // the kernel has the addresses
 	TermEnding             // connections are about to be reset, or the addresses transferred
 	TermEnded              // nothing of the term is left
 	Stop                   // the process is about to end
 	GrantBegan             // this node may hold the addresses without a quorum, see Fallback
-	GrantEnded             // it has a lease again, or no right to them
+	GrantEnded             // this node has a lease again, or no right to the addresses
 	RoutesUp               // the anycast addresses are announced
 )
 
-// transitions has for each event the states that it changes.
+// transitions gives the next state, by event and current state. Without an entry, the state stays.
 var transitions = map[Event]map[State]State{
 	SettingsKnown:    {Joining: Idle},
 	BecameEligible:   {Idle: Standby, Fault: Standby, Announcing: Standby},
@@ -119,7 +119,7 @@ func (s State) String() string {
 
 // RoleKeeper holds this node's current role, and is safe for concurrent use.
 type RoleKeeper struct {
-	// OnChange is called for each transition, in order. It must not block, and call neither Role
+	// OnChange is called for each transition, in order. It must not block, and must call neither Role
 	// nor the Fallback, whose lock may be held.
 	OnChange func(before, now Role)
 
@@ -127,7 +127,7 @@ type RoleKeeper struct {
 	role Role
 }
 
-// Role is what the node is now.
+// Role returns the current role.
 func (k *RoleKeeper) Role() Role {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -137,7 +137,7 @@ func (k *RoleKeeper) Role() Role {
 // Handle applies an event to the role.
 func (k *RoleKeeper) Handle(e Event, term uint64) { k.handle(e, term, "") }
 
-// Ineligible is Handle of BecameIneligible, with the reason.
+// Ineligible applies the event BecameIneligible, and records the reason if the node enters Fault.
 func (k *RoleKeeper) Ineligible(reason string) { k.handle(BecameIneligible, 0, reason) }
 
 func (k *RoleKeeper) handle(e Event, term uint64, reason string) {

@@ -20,14 +20,15 @@ const (
 // serviceFaults is what keeps some services of this node from working. It never keeps the node from
 // holding the addresses, since the other services need them.
 type serviceFaults struct {
-	configured bool  // the data plane has been given the settings
-	err        error // why it has not taken all of them
-	counted    bool
-	count      int // see cluster.Fitness.ServiceFaults
-	roseAt     time.Time
+	configured bool      // the data plane has been given the settings
+	err        error     // why the data plane could not apply all settings
+	counted    bool      // count has been computed at least once
+	count      int       // see cluster.Fitness.ServiceFaults
+	roseAt     time.Time // when count last rose while no service fault impaired this node
 }
 
-// Configured says that the data plane has been given the settings, and which it could not apply.
+// Configured records that the data plane has been given the settings. err has a line for each setting that
+// it could not apply, or is nil.
 func (o *Owner) Configured(err error) {
 	o.reporting.Lock()
 	defer o.reporting.Unlock()
@@ -35,7 +36,8 @@ func (o *Owner) Configured(err error) {
 	o.services.err = err
 }
 
-// serviceImpairment updates the count, and returns what follows from it. The caller holds reporting.
+// serviceImpairment counts the service faults, and returns the impairment that they cause, or the zero
+// value. The caller holds reporting.
 func (o *Owner) serviceImpairment() cluster.Impairment {
 	s := &o.services
 	if !s.configured {
@@ -44,7 +46,7 @@ func (o *Owner) serviceImpairment() cluster.Impairment {
 	expired, anyWorks := o.cfg.Traffic.ServiceFaults()
 	failures := o.serviceFailures()
 	count := len(failures) + len(expired)
-	// What is wrong from the start counts at once.
+	// A new fault waits for sharedFaultTime, but one that is there from the start counts at once.
 	if s.counted && count > s.count && o.impairments.reason(sourceServices).Cause == "" {
 		s.roseAt = time.Now()
 	}
@@ -77,8 +79,8 @@ func (o *Owner) serviceFailures() []string {
 	return strings.Split(err.Error(), "\n")
 }
 
-// anotherServesMore reports whether a node of at least that state version could take this one's
-// clients, and has fewer service faults.
+// anotherServesMore reports whether another node, whose state version is at least since, could take this
+// node's clients, and has fewer service faults.
 func (o *Owner) anotherServesMore(since uint32) bool {
 	if time.Since(o.services.roseAt) < sharedFaultTime {
 		return false
