@@ -39,6 +39,21 @@ func (c *checks) idleBesideKey(statements []Statement) {
 	}
 }
 
+// keyFromNginx warns of a key that is written as in nginx's files. It is a valid name, but no request is
+// likely to have it.
+func (c *checks) keyFromNginx(s *state.Service) {
+	name := s.HashKey.Name
+	at := position{s.Name, "balance", 0}
+	const consequence = "requests without a key of exactly this name are hashed by the client's address"
+	switch {
+	case !s.HashesKey():
+	case strings.HasPrefix(name, "$"):
+		c.noticef(at, "the key %s begins with $, but pen has no variables: %s", name, consequence)
+	case strings.HasSuffix(name, ";"):
+		c.noticef(at, "the ; is part of the key %q: %s", name, consequence)
+	}
+}
+
 func asksForStickiness(s *Statement) bool {
 	switch s.Keyword.Name {
 	case "sticky":
