@@ -13,18 +13,11 @@ func (c *checks) sameMachines(s *state.Service) {
 	if _, explicit := c.positions[at]; !explicit || s.Follow != "" || s.Hash != state.HashOn || !choosesByAddress(s) {
 		return
 	}
-	here := machinesOf(s)
 	for _, other := range c.View.Services {
 		if other == s || other.Follow == s.Name || !choosesByAddress(other) {
 			continue
 		}
-		shared := 0
-		for machine := range machinesOf(other) {
-			if here[machine] {
-				shared++
-			}
-		}
-		if shared > 1 {
+		if sharedMachines(s, other, false) > 1 || sharedMachines(s, other, true) > 1 {
 			c.warnf(at, "a client may get one machine here and another in service %s: with `hash machine` in both it gets the same, or with `follow %s` here", other.Name, other.Name)
 			return
 		}
@@ -42,10 +35,25 @@ func choosesByAddress(s *state.Service) bool {
 		!s.Prio
 }
 
-func machinesOf(s *state.Service) map[netip.Addr]bool {
+// sharedMachines counts the machines on which both services have a backup server if backups is set, and
+// otherwise those on which both have a regular server. A hash never chooses between the two kinds.
+func sharedMachines(s, other *state.Service, backups bool) (shared int) {
+	ofKind := func(v *state.Server) bool { return (v.Backup != state.BackupOff) == backups }
+	here := machinesOf(s, ofKind)
+	for machine := range machinesOf(other, ofKind) {
+		if here[machine] {
+			shared++
+		}
+	}
+	return shared
+}
+
+// machinesOf returns the machines of those servers of s that count.
+func machinesOf(s *state.Service, counts func(*state.Server) bool) map[netip.Addr]bool {
 	all := map[netip.Addr]bool{}
 	for i := range s.Servers {
-		if a := s.Servers[i].Machine(); a.IsValid() && !a.IsUnspecified() {
+		v := &s.Servers[i]
+		if a := v.Machine(); a.IsValid() && !a.IsUnspecified() && counts(v) {
 			all[a] = true
 		}
 	}

@@ -35,8 +35,9 @@ func (c *checks) follow(s *state.Service) {
 
 // sharesMachine reports whether two services have a server on the same machine.
 func sharesMachine(s, other *state.Service) bool {
-	here := machinesOf(s)
-	for machine := range machinesOf(other) {
+	every := func(*state.Server) bool { return true }
+	here := machinesOf(s, every)
+	for machine := range machinesOf(other, every) {
 		if here[machine] {
 			return true
 		}
