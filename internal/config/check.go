@@ -84,6 +84,9 @@ func (c Checker) Check(ctx context.Context, line *CommandLine) Report {
 	}
 	planner := Planner{Resolve: c.Resolve, ResolveTimeout: c.ResolveTimeout, Now: time.Now(), Local: line.Local, AllowUnresolved: line.Offline}
 	plan, errs := planner.plan(ctx, statements)
+	if !line.Offline && !c.Starting {
+		adviseOfRefreshedNames(errs, plan.Unresolved)
+	}
 	report.add(errs)
 	return append(report, c.examine(plan, statements, !report.OK())...)
 }

@@ -88,8 +88,8 @@ func checkHost(host string) error {
 	return nil
 }
 
-// lookup parses or resolves a host. With allowUnresolved, a name that does not resolve gives the
-// zero address and no error.
+// lookup parses or resolves a host. With allowUnresolved, or if the name is Kept, a name that does
+// not resolve gives the zero address and no error.
 func (e *environment) lookup(host string) (netip.Addr, error) {
 	if a, ok := inet.ParseAddr(host); ok {
 		return a, nil
@@ -101,10 +101,11 @@ func (e *environment) lookup(host string) (netip.Addr, error) {
 	if err == nil && !a.IsValid() {
 		err = errors.New("no address")
 	}
+	isKept := func(n UnresolvedName) bool { return n.Kept && n.Name == host }
 	switch {
 	case err == nil:
 		return a.Unmap(), nil
-	case e.allowUnresolved:
+	case e.allowUnresolved, slices.ContainsFunc(e.unresolved, isKept):
 		return netip.Addr{}, nil
 	}
 	return netip.Addr{}, fmt.Errorf("resolve %s: %w", host, err)

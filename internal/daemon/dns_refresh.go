@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/internal/node/dns"
 	"pen/state"
@@ -63,4 +64,19 @@ func (d *daemon) logUnresolved(all []config.UnresolvedName) {
 		d.log.Warn("a name has no address: the last one that is known counts, if there is one, until it has",
 			"name", n.Name, "at", n.Pos.String(), "err", n.Err)
 	}
+}
+
+// keepLastAddresses gives the servers of a plan whose names are kept the addresses that they have in
+// now, and warns of each such name.
+func keepLastAddresses(ctx context.Context, plan *config.Plan, now *state.View) (err error) {
+	for _, n := range plan.Unresolved {
+		switch {
+		case n.Last.IsValid():
+			notice.Warn(ctx, "%v: %s keeps its last address: %v", n.Pos, n.Name, n.Err)
+		case n.Kept:
+			notice.Warn(ctx, "%v: %s still has no address: %v", n.Pos, n.Name, n.Err)
+		}
+	}
+	plan.View, err = dns.KeepLastAddresses(plan, now)
+	return err
 }

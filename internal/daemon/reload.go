@@ -61,11 +61,15 @@ func (d *daemon) readAgain(ctx context.Context) (file reload.Input, err error) {
 	d.hooks.catchUp(ctx)
 	file.Line, file.Statements = d.file.line, d.file.line.WithoutOverridden(statements)
 	file.Planner = d.file.planner(resolveOnce(config.SystemResolver))
+	file.Planner.InForce = d.state.View()
 	file.Plan, err = file.Planner.Plan(ctx, file.Line.With(file.Statements))
 	if err != nil {
 		return file, err
 	}
 	if err := unresolvedIn(file.Statements, file.Plan.Unresolved); err != nil {
+		return file, err
+	}
+	if err := keepLastAddresses(ctx, file.Plan, file.Planner.InForce); err != nil {
 		return file, err
 	}
 	file.Complete, err = d.withSavedDefaults(file.Statements)
@@ -125,11 +129,12 @@ func overruledByOptions(line *config.CommandLine, last, now *config.Local) (note
 	return notes
 }
 
-// unresolvedIn returns an error for each name in the file that has no address.
+// unresolvedIn returns an error for each name in the file that does not resolve, unless its
+// server keeps its last address.
 func unresolvedIn(file []config.Statement, names []config.UnresolvedName) error {
 	var errs []error
 	for _, n := range names {
-		if slices.ContainsFunc(file, func(s config.Statement) bool { return s.Pos == n.Pos }) {
+		if !n.Kept && slices.ContainsFunc(file, func(s config.Statement) bool { return s.Pos == n.Pos }) {
 			errs = append(errs, fmt.Errorf("%v: resolve %s: %w", n.Pos, n.Name, n.Err))
 		}
 	}

@@ -164,9 +164,12 @@ func warnOfUnusedCertificates(ctx context.Context, v *state.View) {
 
 // mergeDraft plans and checks the text of a draft as a reload would, and returns the merge.
 func (d *daemon) mergeDraft(ctx context.Context, now reload.State, r revision.Request, draft *revision.Draft) ([]state.Op, error) {
-	planner := config.Planner{Local: *d.local.Load(), Now: time.Now(), Resolve: resolveOnce(config.SystemResolver)}
+	planner := config.Planner{Local: *d.local.Load(), Now: time.Now(), Resolve: resolveOnce(config.SystemResolver), InForce: now.View}
 	plan, err := planner.Plan(ctx, draft.Statements)
 	if err != nil {
+		return nil, err
+	}
+	if err := keepLastAddresses(ctx, plan, now.View); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(draft.SetUses(plan), planner.Local.CheckAllowed(plan.View)); err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"pen/internal/config"
 	"pen/state"
 )
 
@@ -67,6 +68,42 @@ func KeepAddresses(file, now *state.View) (*state.View, error) {
 		return nil, err
 	}
 	return FillAddresses(v, now, now)
+}
+
+// KeepLastAddresses returns the settings of a plan in which each server with a kept name has the address
+// that it has in now, the planner's InForce. A new server with such a name gets the address of another
+// that has the name.
+func KeepLastAddresses(plan *config.Plan, now *state.View) (*state.View, error) {
+	var ops []state.Op
+	done := map[[2]string]bool{} // many lines may have one name
+	for _, n := range plan.Unresolved {
+		s := plan.View.Service(n.Service)
+		key := [2]string{n.Service, n.Name}
+		if s == nil || !n.Last.IsValid() || done[key] {
+			continue
+		}
+		done[key] = true
+		for _, sl := range Servers(s) {
+			if sl.Host != n.Name || sl.IP.IsValid() {
+				continue
+			}
+			address := state.Address{Host: sl.Host, IP: n.Last}
+			byNumber := Server{s.Numbers.Of(sl.index), sl.Server}
+			if at := byNumber.counterpart(now.Service(s.Name)); at != nil && at.Host == sl.Host && at.IP.IsValid() {
+				address = at.Address
+			}
+			ops = append(ops, state.SetServer{
+				Service: s.Name,
+				Index:   sl.index,
+				Fields:  state.FieldAddress,
+				Server:  state.Server{Address: address},
+			})
+		}
+	}
+	if len(ops) == 0 {
+		return plan.View, nil
+	}
+	return plan.View.Preview(state.Command{Ops: ops})
 }
 
 // counterpart returns the server of s that has the name, or else the number, of a file's server.

@@ -98,14 +98,20 @@ func (in *Input) applyOnTop(ctx context.Context, merge, implied []state.Op) (*co
 	if err != nil {
 		return nil, err
 	}
-	return config.Planner{
+	plan, err := config.Planner{
 		View:    merged,
 		Local:   in.Local,
 		Now:     in.Now,
 		Rebuild: true,
 		Implied: implied,
 		Resolve: in.Planner.Resolve,
+		InForce: in.View,
 	}.Plan(ctx, in.Complete)
+	if err != nil {
+		return nil, err
+	}
+	plan.View, err = dns.KeepLastAddresses(plan, in.View)
+	return plan, err
 }
 
 // FailureOps returns the parts of ops that set FailedAt or OutUntil, which state.Diff ignores.

@@ -1,0 +1,99 @@
+package config
+
+import (
+	"net/netip"
+
+	"pen/state"
+)
+
+// An UnresolvedName is a host name that did not resolve.
+type UnresolvedName struct {
+	Pos
+	Service string
+	Name    string
+	Err     error
+
+	// Kept says that Planner.InForce accepts the name.
+	Kept bool
+	// Last is, for a kept name, the address of a server that has the name now. It is the zero address
+	// if the name has never resolved.
+	Last netip.Addr
+
+	refreshed bool // it is the name of a server in a service with `resolve`
+}
+
+// refreshedServices returns, by name, whether a service has `resolve` after all the statements. It
+// looks ahead, because that line may follow the servers.
+func refreshedServices(e *environment, statements []Statement) map[string]bool {
+	refreshed := map[string]bool{}
+	for _, s := range e.view.Services {
+		refreshed[s.Name] = s.Resolve > 0
+	}
+	for i := range statements {
+		s := &statements[i]
+		if s.Keyword.Name != "resolve" {
+			continue
+		}
+		ops, _ := s.operations(e) // the plan reports an error at the statement's turn
+		for _, op := range ops {
+			if set, ok := op.(state.Set); ok {
+				refreshed[s.Service] = set.Value.Int() > 0
+			}
+		}
+	}
+	return refreshed
+}
+
+// unresolvedNames returns the names in a statement that have no address. refreshed says whether the
+// statement's service has `resolve`, and inForce is Planner.InForce.
+func (s *Statement) unresolvedNames(e *environment, refreshed bool, inForce *state.View) (all []UnresolvedName) {
+	isServer := s.spec != nil || s.Keyword.Name == "server"
+	for _, host := range s.hosts() {
+		_, err := e.resolve(e.ctx, host)
+		if err == nil {
+			continue
+		}
+		n := UnresolvedName{Pos: s.Pos, Service: s.Service, Name: host, Err: err, refreshed: refreshed && isServer}
+		if n.refreshed && inForce != nil {
+			n.Last, n.Kept = lastAddress(serviceOr(inForce, s.Service), host)
+		}
+		all = append(all, n)
+	}
+	return all
+}
+
+// lastAddress reports whether a configured server of s has this host name, and returns the first
+// address that such a server has.
+func lastAddress(s *state.Service, host string) (last netip.Addr, found bool) {
+	servers := []*state.Server{s.Emergency, s.Abuse}
+	for i := range s.Servers {
+		if !s.Discovered(i) {
+			servers = append(servers, &s.Servers[i])
+		}
+	}
+	for _, v := range servers {
+		if v == nil || v.Host != host {
+			continue
+		}
+		if v.IP.IsValid() {
+			return v.IP, true
+		}
+		found = true
+	}
+	return netip.Addr{}, found
+}
+
+// adviseOfRefreshedNames extends the errors about names that a running node may accept. A check does
+// not know which servers that node has.
+func adviseOfRefreshedNames(errs Errors, names []UnresolvedName) {
+	refreshed := map[Pos]bool{}
+	for _, n := range names {
+		refreshed[n.Pos] = n.refreshed
+	}
+	for _, e := range errs {
+		if refreshed[e.Pos] {
+			e.What += "; a running pen accepts a name that a server of this service already has: " +
+				"check with --offline, or with `penctl apply FILE check` or `penctl reload check`"
+		}
+	}
+}
