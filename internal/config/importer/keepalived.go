@@ -60,6 +60,7 @@ type keepalived struct {
 
 // translate does all but the tracked checks, which depend on haproxy's services.
 func (k *keepalived) translate() {
+	k.replaceOwnLinks()
 	for _, b := range k.others {
 		k.to.foreign = append(k.to.foreign, addressesOf(b)...)
 	}

@@ -1,7 +1,9 @@
 package importer
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
 	"pen/internal/config"
 )
@@ -77,4 +79,52 @@ func (s *setup) mayBePair() bool {
 // hasSeveralLinks reports whether the virtual addresses are on more than one interface.
 func (s *setup) hasSeveralLinks() bool {
 	return slices.ContainsFunc(s.vips, func(v vip) bool { return v.link != s.vips[0].link })
+}
+
+// ownLinks returns the interfaces that keepalived creates for its instances, each with the interface
+// on which it is created.
+func (f *keepalivedFile) ownLinks() map[string]string {
+	parents := map[string]string{}
+	for _, b := range f.root.inner {
+		own := cmp.Or(b.last("use_vmac"), b.last("use_ipvlan"))
+		parent := b.last("interface")
+		if b.arg(0) != "vrrp_instance" || own == nil || parent == nil {
+			continue
+		}
+		if name := own.arg(1); name != "" {
+			parents[name] = parent.arg(1)
+		}
+		if id := b.last("virtual_router_id"); id != nil {
+			parents["vrrp."+id.arg(1)] = parent.arg(1) // the default name
+		}
+	}
+	return parents
+}
+
+// replaceOwnLinks rewrites the lines that name an interface of ownLinks, which disappears with
+// keepalived. They get the interface below it.
+func (f *keepalivedFile) replaceOwnLinks() {
+	parents := f.ownLinks()
+	replace := func(s *block, i int) {
+		if parent := parents[s.arg(i)]; parent != "" {
+			f.notes.add(needless, s.at, s.arg(i), "this interface disappears with keepalived, so the new file has "+parent+" instead")
+			s.words[i].text = parent
+		}
+	}
+	for _, b := range f.root.inner {
+		for _, s := range b.inner {
+			if s.arg(0) == "interface" {
+				replace(s, 1)
+			}
+			for _, entry := range s.inner {
+				dev := slices.Index(entry.args(0), "dev")
+				switch {
+				case s.arg(0) == "track_interface":
+					replace(entry, 0)
+				case strings.HasPrefix(s.arg(0), "virtual_ipaddress") && dev >= 0:
+					replace(entry, dev+1)
+				}
+			}
+		}
+	}
 }
