@@ -72,13 +72,23 @@ func (h *haproxy) line(s *statement) {
 	case h.ignored == "peers":
 		h.peer(s)
 	case h.ignored == "resolvers" && name == "nameserver":
-		h.notes.add(danger, s.at, name, "pen uses the system's name servers: make sure that they resolve the servers' names")
+		h.nameServer(s)
 	case h.ignored != "":
 		t := ignoredSections[h.ignored]
 		h.notes.add(t.severity, s.at, h.ignored, t.text)
 	default:
 		h.notes.mistake(s.pos(0), "%q comes before the first section, expected global, defaults, frontend, backend or listen", name)
 	}
+}
+
+// nameServer reports a `nameserver` line. Docker's is the system's name server in its containers.
+func (h *haproxy) nameServer(s *statement) {
+	host, port, _ := splitAddress(strings.TrimPrefix(s.arg(2), "udp@"))
+	if host == "127.0.0.11" && (port == "53" || port == "") {
+		h.notes.add(needless, s.at, "nameserver", "pen uses the system's name servers, and in a Docker container that is this one")
+		return
+	}
+	h.notes.add(danger, s.at, "nameserver", "pen uses the system's name servers: make sure that they resolve the servers' names")
 }
 
 // peer takes the address of a node from a section `peers`.

@@ -71,7 +71,7 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 		{"timeout server", "timeout server 30s", []string{"response_timeout 30\n", "\nhttp\n"}},
 		{"timeout server of TCP", "mode tcp; timeout server 30s", []string{"!response_timeout"}},
 		{"reuse", "http-reuse safe; server b 10.0.0.2:80 maxconn 9", []string{"http_reuse\n", "!warning"}},
-		{"no reuse", "http-reuse never", []string{"!http_reuse"}},
+		{"no reuse", "http-reuse never", []string{"!\nhttp_reuse", "with `http` and `http_reuse`, each request"}},
 		{"leastconn", "balance leastconn", []string{"leastconn\n", "!weight"}},
 		{"leastconn with weight 0", "balance leastconn; server b 10.0.0.2:80 weight 0", []string{"server b 10.0.0.2:80 weight 0 state drain"}},
 

@@ -320,14 +320,13 @@ func (r *rule) backendRules() []*rule {
 
 // reportUntestable reports a rule that is skipped for a request, although it may apply.
 func (r *rule) reportUntestable() {
+	limit := slices.IndexFunc(r.when.tests, func(t *test) bool { return t.advice != "" })
 	switch {
 	case r.untestable: // it has been reported
 	case r.arg(1) == "auth":
 		r.report(blocking, noAuth)
-	case r.guards() && (strings.Contains(r.text(0), "_rate") || strings.Contains(r.text(0), "conn_cur")):
-		r.report(blocking, noRates)
-	case r.guards() && boundsBodySize.MatchString(r.text(0)):
-		r.report(blocking, noBodyLimit)
+	case r.guards() && limit >= 0:
+		r.report(blocking, r.when.tests[limit].advice)
 	case r.guards():
 		r.report(blocking, untestable+noFilter)
 	default:

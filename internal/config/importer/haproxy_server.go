@@ -48,7 +48,8 @@ var serverTreatments = merged(
 	dangerous("pen reaches servers directly", "socks4", "namespace", "check-via-socks4"),
 	dangerous("a server's state depends only on its own checks and on connection failures", "track"),
 	dangerous("connections to backup servers stay open when a server recovers: `penctl server NAME close` ends them", "on-marked-up"),
-	lost("`pen --check` rejects a name that does not resolve; `resolve` follows later changes", "init-addr"),
+	lost("`pen --check` rejects a name that does not resolve, and so do `apply` and `reload`, "+
+		"unless the service has `resolve` and one of its servers already has the name", "init-addr"),
 	lost(noEqual, "observe", "on-error", "error-limit", "downinter", "resolve-net", "resolve-opts", "minconn", "maxqueue", "tcp-ut", "ssl-max-ver", "ssl-min-ver", "force-tlsv12", "force-tlsv13", "check-alpn"),
 	lost(noEqual, "tfo", "allow-0rtt", "max-reuse", "pool-max-conn", "pool-purge-delay", "ciphers", "ciphersuites", "no-ssl-reuse", "no-tls-tickets"),
 	unneeded(notNeeded, "no-agent-check", "id", "no-tfo", "pool-low-conn", "no-sslv3", "no-tlsv10", "no-tlsv11", "ssl-reuse", "tls-tickets"),

@@ -51,7 +51,7 @@ func (h *haproxy) settings(s *service, p, back *proxy) {
 		h.requestSettings(s, p, back)
 		for _, one := range []*proxy{p, back} {
 			if one.http() && !p.sharesConnections(back) {
-				h.notes.add(needless, one.set["mode"].at, "mode http", "requests of one connection go to one server")
+				h.notes.add(needless, one.set["mode"].at, "mode http", "requests of one connection go to one server: with `http` and `http_reuse`, each request is balanced")
 			}
 		}
 	}

@@ -28,7 +28,8 @@ func (h *haproxy) statsPage(to *setup, p *proxy) {
 	for _, s := range p.stats {
 		h.markTranslated(s.at)
 		if s.arg(1) == "auth" || s.arg(1) == "http-request" {
-			h.notes.add(missing, s.at, s.subject(2), "the `web` page has no passwords: see `control_tokens` and `web_anonymous`")
+			h.notes.add(missing, s.at, s.subject(2), "the `web` page is open without a password: with `control_tokens` and `web_anonymous none`, "+
+				"it asks for a token; see Tokens in monitoring.md")
 		}
 	}
 	for _, r := range p.rules {
