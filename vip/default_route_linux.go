@@ -2,6 +2,8 @@ package vip
 
 import (
 	"fmt"
+	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -24,4 +26,13 @@ func HasDefaultRoute(ipv6 bool) (found bool, err error) {
 		return false, fmt.Errorf("list routes: %w", err)
 	}
 	return found, nil
+}
+
+// IsDefaultRouter reports whether a default route of the main table leads through addr.
+func IsDefaultRouter(addr netip.Addr) (bool, error) {
+	defaults, _, err := readRoutes()
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(defaults, func(r route) bool { return r.Gateway == addr }), nil
 }

@@ -25,6 +25,9 @@ type dialog struct {
 	file     string
 	networks []network
 
+	checkNotRouter func(netip.Addr) error
+	warnedOf       netip.Addr // the router's address, once the user has been warned of it
+
 	introduced bool
 
 	given map[string]string // earlier answers, offered as defaults on a retry
@@ -151,8 +154,23 @@ func (d *dialog) askAddress(ctx context.Context, peers []config.Peer) (string, e
 		if text == "" {
 			return "", errors.New("the active node holds this address; enter none for no virtual address")
 		}
-		return text, check("--vip=" + text)
+		if err := check("--vip=" + text); err != nil {
+			return "", err
+		}
+		return text, d.warnOfRouter(settings(parsed("--vip=" + text)))
 	})
+}
+
+// warnOfRouter returns an error the first time that a virtual address is the default router's. Whoever
+// enters that address again means it.
+func (d *dialog) warnOfRouter(l config.Local) error {
+	for _, a := range l.Virtual() {
+		if err := d.checkNotRouter(a); err != nil && a != d.warnedOf {
+			d.warnedOf = a
+			return fmt.Errorf("warning: %w, or enter this one again to keep it", err)
+		}
+	}
+	return nil
 }
 
 // offerStoredConfig asks whether to use stored_config. It reports false without asking if nothing

@@ -11,12 +11,14 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"pen/internal/config"
 	"pen/internal/host/instance"
+	"pen/internal/node/preflight"
 )
 
 const (
@@ -33,6 +35,8 @@ type Config struct {
 
 	networks  []network // set by tests; nil: this machine's networks
 	configDir string    // set by tests; empty: instance.ConfigDir
+
+	checkNotRouter func(netip.Addr) error // set by tests; nil: preflight.CheckNotRouter
 }
 
 // ErrMissing is wrapped by Run when a required setting is missing and can not be prompted for.
@@ -75,6 +79,11 @@ func Run(ctx context.Context, cfg Config) error {
 		out:      cfg.Out,
 		networks: cfg.networks,
 		given:    map[string]string{},
+
+		checkNotRouter: cfg.checkNotRouter,
+	}
+	if d.checkNotRouter == nil {
+		d.checkNotRouter = preflight.CheckNotRouter
 	}
 	if d.networks == nil {
 		d.networks = networks()

@@ -31,6 +31,8 @@ func newDesk(t *testing.T, args ...string) *desk {
 			return (config.Checker{}).Check(ctx, line)
 		},
 		networks: []network{{"eth1", netip.MustParsePrefix("192.168.7.11/16")}, {"eth0", netip.MustParsePrefix("10.0.0.11/24")}},
+
+		checkNotRouter: func(netip.Addr) error { return nil },
 	}
 	return d
 }
