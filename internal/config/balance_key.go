@@ -18,8 +18,8 @@ func keyOf(s *Statement) string {
 	return strings.Join(s.texts(1), " ")
 }
 
-// hashKeyOps returns the operation that sets or clears the key. The option needs a state level, so there is
-// none for a service that neither has a key nor gets one.
+// hashKeyOps returns the operation that sets or clears the hash key. The option needs a state level, so
+// no operation is returned for a service that neither has a key nor gets one.
 func hashKeyOps(s *Statement, e *environment, key string) []state.Op {
 	if key == "" && !e.draft.service(s.Service).hasKey {
 		return nil
@@ -27,8 +27,8 @@ func hashKeyOps(s *Statement, e *environment, key string) []state.Op {
 	return []state.Op{set(s, state.OptHashKey, state.Text(key))}
 }
 
-// idleBesideKey warns of the lines about stickiness that a service has beside the hash of a key. Lines of
-// `defaults` may be meant for the other services.
+// idleBesideKey warns about stickiness lines in a service that hashes a request key, where they have no
+// effect. Lines of `defaults` are exempt, since they may be meant for other services.
 func (c *checks) idleBesideKey(statements []Statement) {
 	for i := range statements {
 		line := &statements[i]

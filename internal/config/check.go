@@ -22,10 +22,10 @@ type Finding struct {
 	Expected string `json:"expected,omitempty"`
 	Hint     string `json:"hint,omitempty"`
 
-	Idle        bool `json:"-"` // it says that the line has no effect where it stands
-	AcrossRoute bool `json:"-"` // it says that a line acts, but not for clients that take a route
-	Guards      bool `json:"-"` // a line that refuses or encrypts misses clients, or a later one cancels it
-	Aside       bool `json:"-"` // a released file can get it, so it is a notice, and no line of a reply
+	Idle        bool `json:"-"` // the finding is about a line that has no effect where it stands
+	AcrossRoute bool `json:"-"` // the line takes effect, but not for clients that take a route
+	Guards      bool `json:"-"` // an access or TLS line misses clients, or a later line cancels it
+	Aside       bool `json:"-"` // a notice that is left out of replies, since existing files can trigger it
 }
 
 // The severities. With an error pen does not start, but see Checker.Starting.
@@ -44,8 +44,8 @@ type Checker struct {
 	ResolveTimeout time.Duration // timeout for all DNS lookups together; 0: 12 seconds
 	// Machine returns the problems that depend on this machine; nil: not checked. It is called last.
 	Machine func(*Plan, Faults) []Problem
-	// Starting says that a start or an upgrade depends on the result. What only an edition refuses is
-	// then a warning: a node that stays down protects nobody.
+	// Starting is set if a start or an upgrade depends on the result. Findings that are errors only under
+	// an edition are then warnings, because a node that stays down protects nobody.
 	Starting bool
 }
 
@@ -53,7 +53,7 @@ type Checker struct {
 // machine would only report consequences of the same errors.
 type Faults uint8
 
-// The parts.
+// The parts of the settings that can be faulty.
 const (
 	FaultySyntax  Faults = 1 << iota // settings may be missing anywhere
 	FaultyCluster                    // the keywords of the cluster

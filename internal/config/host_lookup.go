@@ -53,7 +53,7 @@ func LookupHost(ctx context.Context, r *net.Resolver, host string, inUse []netip
 	} else if seen {
 		return all, nil
 	}
-	search = dnssearch.New(r) // the system's resolver tells only when it is asked for one family
+	search = dnssearch.New(r) // the system's resolver reveals a failed query only if asked for one family
 	more, err := search.LookupNetIP(ctx, missing, host)
 	if failed, ok := errors.AsType[*net.DNSError](search.Explain(err)); ok && !failed.IsNotFound {
 		return nil, failed
