@@ -50,6 +50,7 @@ var decoderCases = []struct {
 	{okLine + "A: 1\r\nContent-Length: 2\r\nContent-Length: 2\r\n\r\nhi, and more", "[200 A=1]hi", nil},
 	{"HTTP/1.1 100 \r\n\r\n\r\n" + okLine + chunkedEnd + "2 ;x\r\nhi\r\n0\r\nB: 2\r\n\r\n", "[100][200]hi[200 B=2]", nil},
 	{"HTTP/1.0 200\nA: 1\r\n 2\nConnection: b\nB: 2\n\nhi", "[200 A=1   2]hi", nil},
+	{okLine + "A: 1\r\n\tB: 2\r\n\r\n", "[200 A=1  \tB: 2]", nil},
 	{okLine + "\vTransfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n0\r\n\r\n", "[200]0", nil},
 	{okLine + " Transfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n0\r\n\r\n", "", errFold},
 	{"SSH-2.0\r\n\r\n", "", errStatusLine},

@@ -8,6 +8,7 @@ func TestARequestNamesOneValidHost(t *testing.T) {
 		{"GET /", "a.test", "a.test"},
 		{"GET /", "A_b-1.test.:8080", "A_b-1.test."},
 		{"GET /", "a.test:", "a.test"},
+		{"GET /", "AZ.az.09", "AZ.az.09"},
 		{"GET /", "10.0.0.1:80", "10.0.0.1"},
 		{"GET /", "[::1]:80", "[::1]"},
 		{"GET /", "", ""},

@@ -32,6 +32,27 @@ func TestTargetsAndTheirRedirects(t *testing.T) {
 	}
 }
 
+// Routes must not choose a service by a path that the server reads differently.
+func TestATargetOutsideTheFourFormsIsMalformed(t *testing.T) {
+	for line, want := range map[string]bool{
+		"GET /a":                false,
+		"GET HTTP://a.test/b":   false,
+		"GET https://a.test":    false,
+		"OPTIONS *":             false,
+		"CONNECT a.test:443":    false,
+		"GET *":                 true,
+		"GET a.test:443":        true,
+		"CONNECT /a":            true,
+		"GET other://a.test/b":  true,
+		"GET http:/a?://b/c":    true,
+		"GET http://b@a.test/c": true,
+	} {
+		if got := TargetOf([]byte(line + " HTTP/1.1\r\n\r\n")).Malformed; got != want {
+			t.Errorf("%s is malformed: got %t, want %t", line, got, want)
+		}
+	}
+}
+
 // Nothing that a client sends adds a field to its redirect, or leads to another host than it has
 // named.
 func FuzzRedirect(f *testing.F) {

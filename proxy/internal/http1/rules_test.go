@@ -1,0 +1,83 @@
+package http1
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"pen/state"
+)
+
+// forwardedBy returns what the server gets of a request.
+func forwardedBy(r Rewriter, request string) string {
+	d := &driver{size: 1000}
+	d.Init(r)
+	d.client(crlfs(request))
+	return string(d.out)
+}
+
+func TestWhatAServerLearnsAboutItsClient(t *testing.T) {
+	const get = "GET / HTTP/1.1|"
+	for name, c := range map[string]struct {
+		rewriter   Rewriter
+		sent, want string
+	}{
+		"no identity that the client claims": {
+			Rewriter{Mode: state.ForwardedOff, Router: sameEdits{Entry: NewRules(nil, "Remote-User")}},
+			get + "Remote-User: root|remote_user: root|RemoteXUser: a||",
+			get + "RemoteXUser: a||",
+		},
+		"a field whose name only resembles that of a rule": {
+			Rewriter{Mode: state.ForwardedOff, Router: sameEdits{Entry: rulesOf("request remove X1A")}},
+			get + "X-A: 1|X1A: 2||",
+			get + "X-A: 1||",
+		},
+		"the scheme and the port with TLS": {
+			Rewriter{
+				Mode:   state.ForwardedOff,
+				Secure: true,
+				Router: sameEdits{Entry: rulesOf("request set A $scheme $port"), Port: 443},
+			},
+			get + "|",
+			get + "A: https 443||",
+		},
+		"the addresses from a proxy on a Unix socket": {
+			Rewriter{Mode: state.ForwardedAppend, Client: netip.Addr{}},
+			get + "X-Forwarded-For: 192.0.2.1||",
+			get + "X-Forwarded-Proto: http|X-Forwarded-For: 192.0.2.1||",
+		},
+	} {
+		if got, want := forwardedBy(c.rewriter, c.sent), crlfs(c.want); got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestEachRequestGetsItsOwnID(t *testing.T) {
+	rules := rulesOf("request set ID $request_id")
+	for name, edits := range map[string]sameEdits{"entry": {Entry: rules}, "route's target": {Routed: rules}} {
+		first := forwardedBy(Rewriter{Router: edits}, aGet)
+		second := forwardedBy(Rewriter{Router: edits}, aGet)
+		if !strings.Contains(first, "ID: ") || first == second {
+			t.Errorf("with a rule of the %s: got %q and %q, want different ids", name, first, second)
+		}
+	}
+}
+
+func TestResponseRulesOfBothServicesApplyOnce(t *testing.T) {
+	const shared = "response append Set-Cookie ; Secure"
+	d := editing(Edits{
+		Entry:   rulesOf(shared),
+		Routed:  rulesOf(shared, "response replace Location http: https:"),
+		Private: true,
+	}, 1000)
+	d.client(aGet)
+	if !d.EditsResponse() {
+		t.Fatal("the response would pass unedited")
+	}
+	got := d.edited(crlfs("HTTP/1.1 204 |Set-Cookie: a=1|Location: http://a|Content-Security-Policy: b||"), "")
+	want := crlfs("HTTP/1.1 204 |Set-Cookie: a=1; Secure|Location: https://a|Content-Security-Policy: b|Cache-Control: private||")
+	if got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
