@@ -38,6 +38,10 @@ func TestCovers(t *testing.T) {
 		{"/straße/*.é", "/STRASSE/a.É /straẞe/a.é /stra%dfe/a.%e9", "/strasse/a.e"},
 		{"/Админ", "/админ /%e0%e4%ec%e8%ed", "/ /admin /адрес"},
 		{"/İş", "/iş /I%cc%87s%cc%a7 /%dd%fe", "/is"},
+		{"/éix", "/éI%cc%87x", "/éx"},
+		{"/doc*.é", "/docs/a.%e9", "/do/a.%e9"},
+		{"/v1", "/%c2%a0v1 /%e3%80%80v1", "/v10 /v19 /v1a /v1z"},
+		{"/~a!", "/%ef%bd%9ea%ef%bc%81", "/a"},
 		{"/😀", "/%F0%9F%98%80 /%ud83d%ude00", "/😁"},
 	} {
 		p := Compile(state.Restriction{Path: c.pattern})
@@ -65,6 +69,16 @@ func TestExcepts(t *testing.T) {
 			if got := p.Excepts(new(Read([]byte(text)))); got != want {
 				t.Errorf("%s is open: got %t, want %t", text, got, want)
 			}
+		}
+	}
+}
+
+// A URL parser takes the first name after "//" for a host, so the server would serve "/".
+func TestAnExceptionBySuffixDoesNotOpenTheRoot(t *testing.T) {
+	p := Compile(state.Restriction{Except: "/*.css"})
+	for text, want := range map[string]bool{"/a.css": true, "//a.css": false} {
+		if got := p.Excepts(new(Read([]byte(text)))); got != want {
+			t.Errorf("%s is open: got %t, want %t", text, got, want)
 		}
 	}
 }
