@@ -76,16 +76,12 @@ func TestCompiledListsAnswerLikeTheWalk(t *testing.T) {
 
 func TestAListInUseIsNotChangedByItsExtension(t *testing.T) {
 	a := netip.MustParseAddr("10.0.0.1")
-	entry := func(permit bool, cidr string) state.ACLEntry {
-		p := netip.MustParsePrefix(cidr)
-		return state.ACLEntry{Permit: permit, Addr: p.Addr(), Mask: prefixMask(p.Bits(), p.Addr().BitLen())}
-	}
 	v := &state.View{}
-	v.ACL[1].Entries = []state.ACLEntry{entry(true, "192.168.0.0/16"), entry(true, "10.9.0.0/16")}
+	v.ACL[1].Entries = []state.ACLEntry{entryFor(true, "192.168.0.0/16"), entryFor(true, "10.9.0.0/16")}
 	var none *Lists
 	old := none.Compile(v, nil)
 	w := &state.View{}
-	w.ACL[1].Entries = append(v.ACL[1].Entries[:2:2], entry(true, "10.0.0.0/8"))
+	w.ACL[1].Entries = append(v.ACL[1].Entries[:2:2], entryFor(true, "10.0.0.0/8"))
 	extended := old.Compile(w, nil)
 	if old.Permits(state.Numbered(1), a) || !extended.Permits(state.Numbered(1), a) {
 		t.Errorf("old %v, extended %v, want false, true", old.Permits(state.Numbered(1), a), extended.Permits(state.Numbered(1), a))
@@ -115,6 +111,68 @@ func TestNamedListsAnswerLikeTheWalk(t *testing.T) {
 					t.Errorf("after %v: list %v, %s: got %v, want %v", o, l, a, got, want)
 				}
 			}
+		}
+	}
+}
+
+func entryFor(permit bool, cidr string) state.ACLEntry {
+	p := netip.MustParsePrefix(cidr)
+	return state.ACLEntry{Permit: permit, Addr: p.Addr(), Mask: prefixMask(p.Bits(), p.Addr().BitLen())}
+}
+
+// listsAfter applies ops to m, and returns the successor of old.
+func listsAfter(t *testing.T, m *state.Machine, old *Lists, ops ...state.Op) *Lists {
+	t.Helper()
+	if err := m.Apply(state.Command{Ops: ops}).Err; err != nil {
+		t.Fatal(err)
+	}
+	return old.Compile(m.View(), nil)
+}
+
+// A list of trusted proxies must not trust everybody because it ends with a deny entry.
+func TestOnlyAPermitEntryGivesTrust(t *testing.T) {
+	lists := listsAfter(t, state.New(), nil,
+		state.AppendNamedACL{Name: "cdn", Entry: entryFor(true, "10.0.0.0/8")},
+		state.AppendNamedACL{Name: "cdn", Entry: entryFor(false, "11.0.0.0/8")})
+	for _, c := range []struct {
+		list state.List
+		peer string
+		want bool
+	}{
+		{state.List{Name: "cdn"}, "10.0.0.1", true},
+		{state.List{Name: "cdn"}, "11.0.0.1", false},
+		{state.List{Name: "cdn"}, "12.0.0.1", false},
+		{state.List{Name: "missing"}, "10.0.0.1", false},
+		{state.Numbered(1), "10.0.0.1", false},
+		{state.Numbered(state.ACLs), "10.0.0.1", false},
+	} {
+		if got := lists.HasPermitEntry(c.list, netip.MustParseAddr(c.peer)); got != c.want {
+			t.Errorf("list %v trusts %s: got %t, want %t", c.list, c.peer, got, c.want)
+		}
+	}
+}
+
+// Open connections are judged again only after a change of the entries.
+func TestEveryChangeOfAListIsNoticed(t *testing.T) {
+	m, entry := state.New(), entryFor(false, "10.0.0.0/8")
+	lists := listsAfter(t, m, nil)
+	if lists.SameEntries(nil) {
+		t.Error("the first lists count as unchanged")
+	}
+	for _, c := range []struct {
+		op   state.Op
+		want bool
+	}{
+		{state.AppendACL{List: 1, Entry: entry}, false},
+		{state.AppendNamedACL{Name: "office", Entry: entry}, false},
+		{state.AddService{Service: "shop"}, true},
+		{state.AppendNamedACL{Name: "office", Entry: entryFor(false, "11.0.0.0/8")}, false},
+		{state.RemoveNamedACL{Name: "office"}, false},
+	} {
+		old := lists
+		lists = listsAfter(t, m, old, c.op)
+		if got := lists.SameEntries(old); got != c.want {
+			t.Errorf("same entries after %v: got %t, want %t", c.op, got, c.want)
 		}
 	}
 }

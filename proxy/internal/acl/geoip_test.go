@@ -113,6 +113,26 @@ func TestAFileOfCountriesIsReadAgainWhenItChanges(t *testing.T) {
 	})
 }
 
+// A node that learns the name of the file from the state has not prepared it. The last network of this
+// database has no country.
+func TestADatabaseIsLoadedWithoutBeingPrepared(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "countries.mmdb")
+	write(t, file, rig.Countries(time.Unix(1e9, 0), map[netip.Prefix]string{
+		netip.MustParsePrefix("10.0.0.0/8"):   "SE",
+		netip.MustParsePrefix("192.0.2.0/24"): "",
+	}))
+	g := NewCountries(slog.New(slog.DiscardHandler))
+	if err := g.SetFile(file); err != nil {
+		t.Fatal(err)
+	}
+	if got := g.Country(netip.MustParseAddr("10.0.0.1")).String(); got != "SE" {
+		t.Errorf("got the country %q, want SE", got)
+	}
+	if got, want := g.Stats(), (CountryStats{Known: true, Reads: 1}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
 func TestDatabasesWithoutCountriesAreRefused(t *testing.T) {
 	for _, c := range []struct {
 		name string
