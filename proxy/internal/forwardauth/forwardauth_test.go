@@ -60,6 +60,7 @@ func judged(text string, size int) string {
 var answers = [][2]string{
 	{"HTTP/1.1 204|remote-user: ann|Remote_User: x|Other: x|Set-Cookie: a|Set-Cookie: b||", "admits ann,remote-user: ann|,Set-Cookie: a|Set-Cookie: b|"},
 	{"HTTP/1.1 103|Remote-User: x||HTTP/1.0 200||ok", "admits ,,"},
+	{"HTTP/1.1 204|Remote-User:|Authorization:||", "admits ,,"},
 	{"HTTP/1.1 302|Location: /a|Content-Type: b|Connection: close|Transfer-Encoding: chunked||2|no|0||", "302 b,Location: /a|,no"},
 	{"HTTP/1.1 401|Content-Length: 0||HTTP/1.1 204||", "401 ,,"},
 	{"HTTP/1.1 200|Content-Length: 3||ok", "error"},

@@ -80,6 +80,28 @@ func TestMemoryEndsWithTheUsersLine(t *testing.T) {
 	}
 }
 
+// A tool that bans guessers by the log must not ban a user whose password is merely not hashed yet.
+func TestOnlyAPasswordThatDiffersFromTheRememberedOneIsContradicted(t *testing.T) {
+	f := parsed(t, sample)
+	f.Inherit(nil) // as at the first reading
+	if _, err := NewQueue(make(Workers, 1)).Check(t.Context(), f, netip.Addr{}, basic("m", password)); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name, password string
+		want           bool
+	}{
+		{"m", "guess", true},
+		{"m", password, false},
+		{"B", password, false},
+		{"nobody", password, false},
+	} {
+		if got := f.Contradicts(basic(c.name, c.password)); got != c.want {
+			t.Errorf("%s with %q: got %t, want %t", c.name, c.password, got, c.want)
+		}
+	}
+}
+
 func TestAFloodWaitsBehindItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, workers := parsed(t, sample), make(Workers, 1)
