@@ -27,8 +27,8 @@ type haproxy struct {
 	lines   []config.Pos        // the source lines that hold a statement
 	carried map[config.Pos]bool // lines that are in the new file
 
-	listByEntries map[string]string // the names of the access lists
-	targets       []*service        // behind routes
+	listByEntries map[string]string // the names of the access lists, by their joined entries
+	targets       []*service        // the services to which routes lead
 	steps         int               // see maxSteps
 }
 
@@ -46,10 +46,10 @@ func newHaproxy(n *Notes, lookup func(string) (string, bool)) *haproxy {
 	return h
 }
 
-// markTranslated notes that the new file has what a line says.
+// markTranslated records that the source line at this position is translated.
 func (h *haproxy) markTranslated(at config.Pos) { h.carried[lineOf(at)] = true }
 
-// markWithLists is markTranslated for a rule of p and the lists that it names.
+// markWithLists marks the rule s of section p as translated, and also the acl lines that it names.
 func (h *haproxy) markWithLists(p *proxy, s *statement) {
 	h.markTranslated(s.at)
 	for _, w := range s.words {
@@ -59,7 +59,7 @@ func (h *haproxy) markWithLists(p *proxy, s *statement) {
 	}
 }
 
-// line takes a line over into its section.
+// line passes a statement to the section in which it stands, or begins a new section.
 func (h *haproxy) line(s *statement) {
 	h.lines = append(h.lines, lineOf(s.at))
 	name := s.arg(0)
@@ -81,7 +81,8 @@ func (h *haproxy) line(s *statement) {
 	}
 }
 
-// nameServer reports a `nameserver` line. Docker's is the system's name server in its containers.
+// nameServer reports a `nameserver` line as a danger, unless it names Docker's name server, which is
+// also the system's in a container.
 func (h *haproxy) nameServer(s *statement) {
 	host, port, _ := splitAddress(strings.TrimPrefix(s.arg(2), "udp@"))
 	if host == "127.0.0.11" && (port == "53" || port == "") {
@@ -102,7 +103,8 @@ func (h *haproxy) peer(s *statement) {
 	}
 }
 
-// finish turns what has been read into services, and says what is left.
+// finish turns the sections into services and cluster nodes, and reports the lines that have had no
+// effect.
 func (h *haproxy) finish(to *setup) {
 	h.services(to)
 	if len(h.nodes) > 1 {
@@ -124,7 +126,8 @@ func (h *haproxy) finish(to *setup) {
 	}
 }
 
-// subject is a word of the source as notes name it, with what it is about.
+// subject returns the first words of the statement, shortened and quoted if need be, by which a note
+// names it.
 func (s *statement) subject(words int) string {
 	var all []string
 	for i := range min(words, len(s.words)) {

@@ -57,7 +57,8 @@ func longestMatch[V any](networks map[netip.Prefix]V, addr netip.Addr, bits int)
 	return none
 }
 
-// clients has + or - for each address class, as it is let in or not. Empty: all are let in.
+// clients is a set of address classes: one byte for each class, + if it is admitted and - if not. The
+// empty value admits all.
 type clients string
 
 func (c clients) permit(class int) bool { return c == "" || c[class] == '+' }
@@ -75,8 +76,8 @@ func (a *addressClasses) where(permit func(class int) bool) clients {
 	return clients(signs)
 }
 
-// entries returns the access list for c. Its first match decides, and without one the opposite of its
-// last entry.
+// entries returns the access list that admits exactly c. In pen's lists the first match decides, and a
+// client without a match gets the opposite of the last entry.
 func (a *addressClasses) entries(c clients) (entries []string) {
 	for _, n := range slices.SortedStableFunc(slices.Values(a.networks), func(a, b netip.Prefix) int {
 		return b.Bits() - a.Bits()
@@ -106,8 +107,8 @@ func (f *frontend) admitted(rules []*rule, l *listener) clients {
 	})
 }
 
-// decideForAll decides about a request from each address class. A route leads to one service, which
-// can refuse some of them.
+// decideForAll runs the rules for q from each address class, and combines the results into one
+// decision. A route leads to one service, which can only admit or refuse each class.
 func (f *frontend) decideForAll(rules []*rule, q request) decision {
 	var all []decision
 	for _, q.source = range f.examples {
@@ -136,7 +137,8 @@ func (f *frontend) decideForAll(rules []*rule, q request) decision {
 		}
 		main.outcome = outcome{clients: f.where(func(int) bool { return false })}
 	default:
-		// Only what strangers get is also given to clients that the rules send elsewhere.
+		// Clients that the rules send elsewhere are admitted here only if the rules also serve the
+		// clients that no rule names (class 0).
 		main.clients = f.where(func(class int) bool {
 			return all[class].outcome == main.outcome || (!all[class].isRefusal() && !all[0].isRefusal())
 		})
@@ -144,7 +146,8 @@ func (f *frontend) decideForAll(rules []*rule, q request) decision {
 	return main
 }
 
-// restrict gives a service a keyword with the access list for c, unless that lets everybody in.
+// restrict adds the line `KEYWORD LIST` to a service, with an access list that admits c. It adds
+// nothing if c is everybody. Services with equal lists share one.
 func (f *frontend) restrict(s *service, keyword string, c clients) {
 	if c == "" {
 		return
@@ -166,7 +169,7 @@ func (f *frontend) restrict(s *service, keyword string, c clients) {
 	s.say(s.at, keyword, name)
 }
 
-// parseNetwork reads an address with a length, a mask or nothing behind it.
+// parseNetwork parses ADDRESS, ADDRESS/LENGTH or ADDRESS/MASK.
 func parseNetwork(text string) (netip.Prefix, bool) {
 	host, mask, _ := strings.Cut(text, "/")
 	addr, err := netip.ParseAddr(host)
@@ -176,7 +179,7 @@ func parseNetwork(text string) (netip.Prefix, bool) {
 	bits := addr.BitLen()
 	if m, err := netip.ParseAddr(mask); err == nil && m.Is4() {
 		ones, size := net.IPMask(m.AsSlice()).Size()
-		if size == 0 { // it has gaps, like a router's wildcard mask 0.0.0.255
+		if size == 0 { // not a prefix mask, such as a router's wildcard mask 0.0.0.255
 			return netip.Prefix{}, false
 		}
 		bits, mask = ones, ""
@@ -191,8 +194,8 @@ func parseNetwork(text string) (netip.Prefix, bool) {
 
 var mappedIPv4 = netip.MustParsePrefix("::ffff:0:0/96")
 
-// matchedBy returns the clients in a network. haproxy also looks for IPv4 clients in IPv6 networks,
-// by their mapped address, and reads the client ::1 as 0.0.0.1.
+// matchedBy returns the networks of the clients that haproxy matches with n. haproxy also looks for
+// IPv4 clients in IPv6 networks, by their mapped address, and reads the client ::1 as 0.0.0.1.
 func matchedBy(n netip.Prefix) []netip.Prefix {
 	switch {
 	case n.Addr().Is4In6():
@@ -205,7 +208,7 @@ func matchedBy(n netip.Prefix) []netip.Prefix {
 	return []netip.Prefix{n}
 }
 
-// listName is the name of the access list of a service.
+// listName turns the name of a service into a valid name for its access list.
 func listName(name string) string {
 	name = config.PlainServiceName(name[:min(len(name), 24)])
 	if state.CheckListName(name) != nil {

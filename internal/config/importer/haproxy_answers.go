@@ -16,7 +16,7 @@ const (
 	unavailable = "respond 503"
 )
 
-// isLine reports whether pen takes the words as a line of a service.
+// isLine reports whether the words are a valid line of a service in pen's configuration.
 func isLine(words ...string) bool { return new(config.Draft).Add("trial", words...) == nil }
 
 // answerOptions maps each option of haproxy's `return` and refusing actions to its number of values.
@@ -38,7 +38,8 @@ func splitCondition(action string, words []string) (args, condition []string) {
 	return words, nil
 }
 
-// readResponse reads the arguments of return, and of the actions that refuse.
+// readResponse sets the rule's answer from the arguments of `return`, or of an action that refuses. It
+// always returns true.
 func (r *rule) readResponse(action string, args []string) bool {
 	status := cmp.Or(map[string]string{"return": "200", "auth": "401", "tarpit": "500"}[action], "403")
 	body, realm := "", r.section.name
@@ -61,7 +62,7 @@ func (r *rule) readResponse(action string, args []string) bool {
 		}
 	}
 	switch action {
-	case "auth": // it only asks for a password; its condition checks one
+	case "auth": // this action only asks for a password; the rule's condition checks it
 		r.addHeader(state.HeaderSet, "WWW-Authenticate", `Basic realm="`+realm+`"`)
 	case "tarpit":
 		r.note(missing, "pen refuses at once: slow such clients down with `client_rate`")
@@ -87,7 +88,7 @@ func (r *rule) addHeader(action state.HeaderAction, name, value string) {
 	r.headers = append(r.headers, headerRule{HeaderRule: h})
 }
 
-// answer gives a service the lines of a decision's answer.
+// answer adds the lines with which the service gives the decision's fixed response.
 func (s *service) answer(d decision) {
 	for text := range strings.Lines(d.answer) {
 		s.say(d.by.at, strings.Fields(text)...)
@@ -145,7 +146,8 @@ type slashRedirect struct {
 	keepsQuery   bool
 }
 
-// appendSlash returns the answer of a slashRedirect. There is none for more than one path.
+// appendSlash returns the `redirect` line for the rule's slashRedirect. It returns "" if q's path has
+// a wildcard, since the target of a redirect is fixed.
 func (r *rule) appendSlash(q *request) string {
 	if strings.ContainsAny(q.path, "*$") {
 		r.report(blockingIf(r.slash.scheme == "https" && !q.tls, missing), "pen appends the slash only to the paths that the rule spells out, and serves the others")

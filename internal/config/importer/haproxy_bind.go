@@ -21,7 +21,7 @@ type listener struct {
 	lines   []line // settings that belong to it
 }
 
-// bind notes a line; it is read when its section is used.
+// bind stores a `bind` line, which is parsed only if its section is used.
 func (p *proxy) bind(s *statement) { p.binds = append(p.binds, s) }
 
 // boundRange is one address of a bind line, with the ports from listener.port to last.
@@ -94,7 +94,7 @@ func (p *proxy) address(s *statement, text string) (r boundRange, ok bool) {
 func (p *proxy) eachPort(ranges []boundRange) (all []listener) {
 	for i, r := range ranges {
 		switch s := r.from; {
-		case len(all) > state.MaxServices && s == ranges[i-1].from: // of the rest none would be taken
+		case len(all) > state.MaxServices && s == ranges[i-1].from: // the limit of services leaves no room for this line's further ranges
 		case r.last-r.port >= state.MaxServices:
 			p.h.notes.add(danger, s.at, s.subject(2), fmt.Sprintf("each port is a service, and the limit is %d services: `dsr_if` with `listen ADDRESS` forwards all ports", state.MaxServices))
 			p.h.notes.add(needless, s.at, s.subject(2), fmt.Sprintf("`listen FIRST-LAST` gives one service up to %d ports, if they can share all settings and limits", state.MaxPorts))
@@ -143,7 +143,7 @@ type bindSettings struct {
 	lines        []line
 }
 
-// bindValued are the options of `bind` that take a word.
+// bindValued are the options of `bind` that take a value.
 var bindValued = words("accept-netscaler-cip backlog expose-fd gid group id interface level maxconn mode mss name namespace nice process proto severity-output " +
 	"shards tcp-ut thread uid user alpn ca-file ca-ignore-err ca-sign-file ca-sign-pass ca-verify-file ciphers ciphersuites crl-file crt crt-ignore-err crt-list " +
 	"curves ecdhe npn ssl-max-ver ssl-min-ver tls-ticket-keys verify sigalgs client-sigalgs guid-prefix quic-cc-algo quic-socket default-crt label ocsp-update")
@@ -236,7 +236,7 @@ const chosenByALPN = "clients choose HTTP/2 in the TLS handshake: see `ssl_alpn`
 
 const ownSocket = "pen's umask sets a socket's permissions: see UMask= in its systemd unit"
 
-// bindTreatments say what becomes of the options that need no code.
+// bindTreatments say how the untranslated options of `bind` are reported.
 var bindTreatments = merged(
 	protective("add ssl_crl_file to the service; it also admits the clients of a CA whose list is missing or outdated", "crl-file"),
 	protective("clients that ask for another name get the certificate of the service", "strict-sni"),
@@ -249,7 +249,8 @@ var bindTreatments = merged(
 	unneeded(notNeeded, "v4v6", "no-sslv3", "no-tlsv10", "no-tlsv11", "id", "name", "nice", "process", "thread", "shards"),
 )
 
-// treat reports an option of a bind or a server.
+// treat reports an untranslated option of a bind or a server as the table says, and an unknown one as
+// a danger.
 func (h *haproxy) treat(table map[string]treatment, s *statement, option string) {
 	t, ok := table[option]
 	if !ok {
@@ -258,7 +259,7 @@ func (h *haproxy) treat(table map[string]treatment, s *statement, option string)
 	h.notes.add(t.severity, s.at, option, t.text)
 }
 
-// tlsVersions translates an option for the oldest or newest version, and ignores any other.
+// tlsVersions translates an option that limits the TLS versions, and returns nil for any other option.
 func (h *haproxy) tlsVersions(at config.Pos, option, version string) []line {
 	switch {
 	case option == "ssl-min-ver" && version == "TLSv1.3", option == "no-tlsv12", option == "force-tlsv13":

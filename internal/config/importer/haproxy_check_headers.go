@@ -14,9 +14,9 @@ const plainRequest = "a check sends no body, and a header only by `health_header
 // secretHeader matches the name of a header whose value may be a credential.
 var secretHeader = regexp.MustCompile(`(?i)auth|login|pass|key|token|secret|cookie|session|signature|credential`)
 
-// addHeader gives the check a header, and reports whether the servers get it as from haproxy. It
-// refuses a value with a %, which begins a variable, and a credential, which `health_header` would show
-// to every viewer.
+// addHeader adds a header to the check, and reports whether the servers then get it as they did from
+// haproxy. It refuses a value with a %, which begins a variable, and a credential, which
+// `health_header` would show to every viewer.
 func (c *check) addHeader(name, value string) bool {
 	header := state.HealthHeader{Name: name, Value: value}
 	switch {

@@ -8,19 +8,20 @@ import (
 	"strings"
 )
 
-// checkOptions say what is asked, with the nearest check of pen.
+// checkOptions maps haproxy's options for health checks to the most similar check of pen.
 var checkOptions = map[string]string{
 	"httpchk": "http", "mysql-check": "mysql", "pgsql-check": "postgres", "redis-check": "redis", "smtpchk": "smtp",
 	"ldap-check": "ldap", "ssl-hello-chk": "tcp", "tcp-check": "tcp", "external-check": "exec",
 }
 
-// checkSetting is the one name under which a section keeps any of checkOptions: the last counts.
+// checkSetting is the key in proxy.set for all of checkOptions, so that a later option replaces an
+// earlier one.
 const checkSetting = "check"
 
 // checkRule is a line of http-check or tcp-check.
 type checkRule struct {
 	*statement
-	section *proxy // in which it stands
+	section *proxy // the section that has the line
 }
 
 func (p *proxy) addCheckRule(s *statement) { p.checkRules = append(p.checkRules, checkRule{s, p}) }
@@ -41,7 +42,8 @@ func (p *proxy) rulesOf(keyword string) (rules []*statement) {
 	return rules
 }
 
-// checks says how servers are checked, if any of them is.
+// checks writes the service's health check, if any server has `check`. pen has one check for all
+// servers, so the first checked server's options count.
 func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 	first := slices.IndexFunc(servers, func(b backendServer) bool { return b.checked })
 	if first < 0 {
@@ -72,7 +74,7 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 			h.notes.add(missing, from.at, from.subject(2), text)
 		}
 	}
-	if c.port == 0 { // no rule has named one
+	if c.port == 0 { // no `connect` rule has named a port
 		h.checkPorts(&c, b, servers)
 	}
 	h.checkTransport(&c, b)
@@ -93,7 +95,8 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 	h.onMarkedDown(s, servers)
 }
 
-// checkPorts gives the check the port of the server first, or each server its own if they differ.
+// checkPorts sets the check's port to that of the first checked server. If the checked servers differ,
+// each server gets its own `health_port`.
 func (h *haproxy) checkPorts(c *check, first backendServer, servers []backendServer) {
 	c.port = first.checksAt()
 	c.ownPorts = slices.ContainsFunc(servers, func(b backendServer) bool { return b.checked && b.checksAt() != c.port })
@@ -117,7 +120,7 @@ func isLastResort(servers []backendServer, i int) bool {
 	return b.backup && !b.maintained && !b.drained
 }
 
-// checksAt is the port of the checks, if it is not the server's.
+// checksAt returns the port at which the server is checked, or 0 if that is its own port.
 func (b *backendServer) checksAt() int {
 	if strconv.Itoa(b.checkPort) == b.destination {
 		return 0
@@ -125,7 +128,8 @@ func (b *backendServer) checksAt() int {
 	return b.checkPort
 }
 
-// request reads what is asked and what the answer has to be.
+// request reads the check's request and expected response from the option from, and from the backend's
+// check rules.
 func (h *haproxy) request(c *check, back *proxy, from *statement) {
 	switch from.arg(1) {
 	case "httpchk":
@@ -146,7 +150,7 @@ func (h *haproxy) request(c *check, back *proxy, from *statement) {
 func (c *check) leniency(option string) string {
 	const refusedUser = "a server that refuses this user gets clients now: add `health_password_file`, so that the login must succeed"
 	switch kind := strings.Join(c.words, " "); {
-	case option == "ssl-hello-chk": // it passes an alert too, so `health tls` could take all servers out
+	case option == "ssl-hello-chk": // haproxy also accepts a TLS alert, so `health tls` could take all servers out
 		return "pen has no check that passes any TLS reply: `health tcp` also passes a server that does not answer, " +
 			"and `health tls` needs a whole handshake, with `health_host` if the servers demand a name"
 	case kind == "postgres":
@@ -161,7 +165,8 @@ func (c *check) leniency(option string) string {
 	return ""
 }
 
-// failsOnExpiry is about a check of the clients' port whose source accepts any certificate.
+// failsOnExpiry is the note for a TLS check at the clients' port, where the source accepts any
+// certificate.
 const failsOnExpiry = "pen also takes a server out when the certificate on the clients' port has expired; `penctl doctor` reports that ahead of time"
 
 // checkTransport compares how haproxy and pen connect for a check. pen connects to a server's own
@@ -316,7 +321,7 @@ func (h *haproxy) httpCheck(c *check, from *statement, rules []*statement) {
 	}
 }
 
-// checkTiming reads how often and how long it is asked.
+// checkTiming sets the check's intervals, timeout, rise and fall from the server b and its backend.
 func (h *haproxy) checkTiming(c *check, back *proxy, b backendServer) {
 	seconds := func(at *statement, text string) float64 {
 		n, err := parseMicroseconds(text)

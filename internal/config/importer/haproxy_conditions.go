@@ -7,16 +7,16 @@ import (
 	"pen/internal/config"
 )
 
-// conditions are the blocks of .if that are open, outermost first.
+// conditions are the open .if blocks of haproxy's file, outermost first.
 type conditions struct{ open []condition }
 
 type condition struct {
 	at    config.Pos
-	met   bool // the lines count now
-	taken bool // one of its branches has counted
+	met   bool // the current branch is active
+	taken bool // one of its branches has been active
 }
 
-// met reports whether the lines here count.
+// met reports whether the current line is in the active branch of every open block.
 func (c *conditions) met() bool {
 	return !slices.ContainsFunc(c.open, func(o condition) bool { return !o.met })
 }

@@ -11,8 +11,8 @@ import (
 // hasSRV reports whether haproxy takes the server's address for the name of SRV records.
 func (s *server) hasSRV() bool { return strings.HasPrefix(s.address, "_") }
 
-// discover decides whether a server line becomes a `discover`. It reports whether pen can use the
-// line at all.
+// discover sets b.discovered if the server line becomes a `discover` line. It reports whether pen can
+// use the line at all.
 func (p *proxy) discover(b *backendServer, template bool) bool {
 	_, literal := inet.ParseAddr(b.address)
 	regular := !b.backup && !b.maintained && b.weight != 0

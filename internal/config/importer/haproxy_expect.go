@@ -10,13 +10,14 @@ import (
 
 // expectation is what the `http-check expect` rules of a check ask for together.
 type expectation struct {
-	statuses []int // that pass; nil: there is no rule
+	statuses []int // the statuses that pass; nil: there is no rule
 	body     string
 }
 
 var expectOptions = words("min-recv comment ok-status error-status tout-status on-success on-error status-code")
 
-// add reports whether a check of pen can test what the rule asks for.
+// add narrows the expectation by an `expect` rule, and reports whether a check of pen can test that
+// rule.
 func (e *expectation) add(rule *statement, method string) bool {
 	i := 2
 	for expectOptions[rule.arg(i)] {
@@ -62,7 +63,7 @@ func inRanges(list string, n int) bool {
 	})
 }
 
-// words are the arguments of `health http` behind the path.
+// words returns the expectation as the arguments that follow the path in `health http`.
 func (e *expectation) words() (all []string) {
 	for rest := e.statuses; len(rest) > 0; {
 		text, n := strconv.Itoa(rest[0]), 1

@@ -7,8 +7,9 @@ import (
 	"unicode"
 )
 
-// listFile returns the lines of a file that s names, without comments, or reports that it cannot. A
-// relative name is also tried beside the configuration.
+// listFile returns the lines of a file that s names, without comments and empty lines. If the file
+// cannot be read, it adds a blocking note and returns false. A relative name is also tried beside the
+// configuration.
 func (h *haproxy) listFile(s *statement, name string) (lines []string, ok bool) {
 	if _, err := os.Stat(name); err != nil && !filepath.IsAbs(name) {
 		name = filepath.Join(filepath.Dir(s.at.File), name)

@@ -10,8 +10,8 @@ import (
 const forwardedFor = "X-Forwarded-For"
 
 // forwardFor returns the header rule for the `option forwardfor` of a frontend and a backend, which
-// haproxy carries out after all other rules. If only the client decides whether the header is
-// added, it returns that option instead.
+// haproxy carries out after all other rules. If the option has `if-none` and no other rule touches
+// X-Forwarded-For, it returns that option as ifNone instead.
 func (f *frontend) forwardFor(back *proxy, clients schemes) (rules []headerRule, ifNone *statement) {
 	r := headerRule{HeaderRule: state.HeaderRule{Action: state.HeaderAdd, Name: forwardedFor, Value: "$client"}, section: back}
 	for _, p := range []*proxy{f.proxy, back} {

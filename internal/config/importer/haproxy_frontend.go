@@ -218,8 +218,8 @@ func (f *frontend) withoutRoutes(s *service, l *listener, d decision) {
 	}
 }
 
-// withRoutes completes a listening service with routes. Even the default backend is behind one: while
-// a service with servers is full, its routes wait.
+// withRoutes completes a listening service with routes. Even the default backend gets a service behind
+// a route: if the listening service had servers, its routes would wait while those are full.
 func (f *frontend) withRoutes(s *service, l *listener, routes []plannedRoute) {
 	h := f.h
 	f.admit(s, l, "")
@@ -273,7 +273,8 @@ type targetKey struct {
 
 var ofListeners = words("http http_forwarded conn_max backlog")
 
-// target returns the service behind the routes with an outcome.
+// target returns the service to which routes with the decision's outcome lead, and creates it at the
+// first call.
 func (f *frontend) target(d decision, l *listener) *service {
 	key := targetKey{outcome: d.outcome}
 	key.strip = ""
@@ -319,7 +320,8 @@ func (f *frontend) target(d decision, l *listener) *service {
 	return s
 }
 
-// reportInexact reports the rules whose tests mean something else as routes of a listener.
+// reportInexact reports the rules whose conditions match other requests as routes of the listener than
+// they did in haproxy.
 func (f *frontend) reportInexact(l *listener) {
 	for _, r := range withBackends(f.rules) {
 		if r.strip != nil && !f.reads {

@@ -35,7 +35,7 @@ var globalWords = merged(
 // tls13Suite matches each of the three suites that pen offers with TLS 1.3.
 var tls13Suite = regexp.MustCompile(`TLS_(AES_128_GCM|AES_256_GCM|CHACHA20_POLY1305)_`)
 
-// globalWord takes a line of the section global over.
+// globalWord translates or reports a line of the `global` section.
 func (h *haproxy) globalWord(s *statement) {
 	name := s.arg(0)
 	t, ok := globalWords[name]
@@ -56,7 +56,8 @@ func (h *haproxy) globalWord(s *statement) {
 	}
 }
 
-// file is the name of a file as haproxy looks for it.
+// file returns the path at which haproxy looks for a file. base is the global setting, such as
+// crt-base, that has the directory for relative names.
 func (h *haproxy) file(base, name string) string {
 	if s := h.global.get(base); s != nil && !path.IsAbs(name) {
 		return path.Join(s.arg(1), name)
@@ -64,7 +65,7 @@ func (h *haproxy) file(base, name string) string {
 	return name
 }
 
-// globalLines are the settings of the new file that belong to no service.
+// globalLines writes `drain_timeout`, from hard-stop-after or as the default for a cluster.
 func (h *haproxy) globalLines(to *setup) {
 	if s := h.global.get("hard-stop-after"); s != nil {
 		if seconds, err := parseDuration(s.arg(1)); err != nil {
@@ -77,7 +78,8 @@ func (h *haproxy) globalLines(to *setup) {
 	}
 }
 
-// tlsDefaults are what global says about the TLS of all listeners.
+// tlsDefaults returns a listener's lines with the TLS defaults of the `global` section, where the bind
+// line does not override them.
 func (h *haproxy) tlsDefaults(bind *statement, lines []line) []line {
 	says := (&service{lines: lines}).hasKeyword
 	if s := h.global.get("ssl-default-bind-ciphers"); s != nil && !says("ssl_ciphers") {

@@ -27,12 +27,12 @@ type headerRule struct {
 	state.HeaderRule
 	from    *statement
 	section *proxy
-	clients schemes // to whom it applies
+	clients schemes // the clients to which the rule applies
 }
 
 func (r headerRule) isAfterResponse() bool { return r.from.arg(0) == "http-after-response" }
 
-// headerAction takes over an action on a header, and reports whether s is one.
+// headerAction reports whether s is an action on a header, and if so stores it as a header rule.
 func (p *proxy) headerAction(s *statement) bool {
 	switch s.arg(1) {
 	case "set-header":
@@ -52,7 +52,8 @@ func (p *proxy) headerAction(s *statement) bool {
 // computed stands for a value that pen cannot make.
 const computed = "%[]"
 
-// namedHeader takes over a setting that puts a computed value into a request header.
+// namedHeader handles a setting, such as `option originalto`, that puts a value into a request header
+// which pen cannot compute.
 func (p *proxy) namedHeader(s *statement) {
 	name := cmp.Or(map[string]string{"originalto": "X-Original-To", "forwarded": "Forwarded"}[s.arg(1)], s.arg(1))
 	if i := slices.Index(s.args(0), "header"); i > 1 {
@@ -61,7 +62,7 @@ func (p *proxy) namedHeader(s *statement) {
 	p.header(s, state.HeaderSet, name, computed, "")
 }
 
-// httpResponse takes over a rule about responses.
+// httpResponse translates or reports a line of `http-response` or `http-after-response`.
 func (p *proxy) httpResponse(s *statement) {
 	switch action := s.arg(1); {
 	case p.headerAction(s):
@@ -72,19 +73,22 @@ func (p *proxy) httpResponse(s *statement) {
 	}
 }
 
-// oldHeader is reqadd and rspadd, of versions before 2.1. Their values are plain text.
+// oldHeader translates reqadd and rspadd, which haproxy had before version 2.1. Their values are plain
+// text.
 func (p *proxy) oldHeader(s *statement) {
 	name, value, _ := strings.Cut(s.arg(1), ":")
 	value = strings.ReplaceAll(strings.TrimSpace(value), "%", "%%")
 	p.header(s, state.HeaderAdd, name, value, s.text(2))
 }
 
-// hasCertificate matches the tests that $client_cert makes by itself.
+// hasCertificate matches a condition that only asks for a client certificate. A rule with $client_cert
+// needs no such condition.
 var hasCertificate = regexp.MustCompile(`^if( \{ (ssl_fc|ssl_c_used( 1)?|ssl_fc_has_crt|ssl_c_verify 0|ssl_c_der -m found) \})+$`)
 
 const oneSpace = "each run of white space in the value becomes one space"
 
-// header keeps a rule for `header`.
+// header stores the header rule of the line s, for a later `header` line. It reports a rule that pen
+// cannot carry out.
 func (p *proxy) header(s *statement, action state.HeaderAction, name, value, condition string) {
 	r := headerRule{from: s, section: p}
 	r.Response, r.Action, r.Name = s.arg(0) == "rspadd" || strings.HasSuffix(s.arg(0), "response"), action, strings.TrimSuffix(name, ":")
@@ -144,7 +148,7 @@ func (r headerRule) lose(report func(severity, config.Pos, string, string), why 
 	return nil
 }
 
-// variables are what stands in pen's values for haproxy's samples.
+// variables replaces haproxy's samples in a header's value with pen's variables.
 var variables = strings.NewReplacer(
 	"$", "$$", "%%", "\x00", // until it is known that no other % is left
 	"%[src]", "$client", "%ci", "$client", "%[dst_port]", "$port", "%fp", "$port",
@@ -169,7 +173,8 @@ func (p *proxy) tlsCondition(condition string) schemes {
 	return map[bool]schemes{false: plain, true: secure}[negated == unless]
 }
 
-// forClients returns the rules of a service with these clients. One behind routes may have both kinds.
+// forClients returns the header rules for a service whose clients connect by these schemes. A service
+// behind routes may have clients with and without TLS.
 func (f *frontend) forClients(clients schemes, rules []headerRule) (all []headerRule) {
 	const why = "behind a route `header` cannot depend on TLS"
 	for _, r := range rules {

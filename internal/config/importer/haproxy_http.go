@@ -58,7 +58,7 @@ func (h *haproxy) requestLog(s *service, p *proxy) {
 	}
 }
 
-// cookie keeps browsers on their server as back does, and reports whether the service gets one.
+// cookie translates the backend's `cookie` line, and reports whether the service gets a sticky cookie.
 func (h *haproxy) cookie(s *service, p, back *proxy) bool {
 	from := back.get("cookie")
 	if from == nil || !back.http() {
@@ -97,7 +97,7 @@ func (h *haproxy) cookieAttributes(from *statement) []string {
 	add := func(option, text string) {
 		for attribute := range strings.SplitSeq(text, ";") {
 			name, _, _ := strings.Cut(strings.ToLower(strings.TrimSpace(attribute)), "=")
-			if name == "" || name == "httponly" { // pen always sets that
+			if name == "" || name == "httponly" { // pen always sets HttpOnly
 				continue
 			}
 			if parsed, err := state.ParseCookieAttributes(strings.Join(strings.Fields(attribute), "%20")); err != nil {
@@ -118,7 +118,7 @@ func (h *haproxy) cookieAttributes(from *statement) []string {
 			add(option, value)
 		case "maxlife":
 			if _, err := strconv.Atoi(value); err == nil {
-				value += "s" // unlike other times
+				value += "s" // maxlife counts in seconds, unlike haproxy's other times
 			}
 			seconds, _ := parseDuration(value) // add reports 0
 			add(option, "Max-Age="+strconv.Itoa(seconds))

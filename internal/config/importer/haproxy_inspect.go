@@ -53,8 +53,9 @@ func (f *frontend) adviseNonTLSRoute() {
 	}
 }
 
-// reportNonTLSClients reports if haproxy gives a client without TLS another backend than unnamed, which
-// the routes by SNI give it. They are planned for clients with TLS.
+// reportNonTLSClients reports the rules by which haproxy sends a client without TLS to a backend other
+// than unnamed, the backend for clients without a name. The routes by SNI are planned only for clients
+// with TLS.
 func (f *frontend) reportNonTLSClients(l *listener, unnamed *proxy) {
 	if f.reads || l.tls || !f.looksAt[ofPassedSNI] || !f.looksAt[ofHello] {
 		return

@@ -11,9 +11,9 @@ import (
 // pattern is a text that an acl looks for in a name or a path.
 type pattern struct {
 	text       string
-	start, end bool           // the text is anchored there
+	start, end bool           // the text is anchored at the start, or at the end
 	more       *regexp.Regexp // it must match as well; nil: the text decides
-	port       int            // it followed the name; 0: none did
+	port       int            // the port that followed the name in the acl; 0: none
 	routable   bool           // routes can separate the requests that have the text from the others
 	routeless  bool           // it gets no route, and counts only for the names of other patterns
 }
@@ -30,7 +30,8 @@ func (p *pattern) isIn(text string) bool {
 	return strings.Contains(text, p.text)
 }
 
-// matches judges the name or path of a request.
+// matches reports whether the pattern matches a name or a path. The result is maybe if the text has a
+// wildcard, and the routes cannot separate the requests that match.
 func (p *pattern) matches(text string) truth {
 	switch found := p.isIn(text); {
 	case !found && p.routable:
@@ -68,8 +69,8 @@ func isRoute(text string) bool {
 	return err == nil && canonical == text
 }
 
-// patternsOf reads a value of an acl by its match method. One of the patterns has to match. It
-// returns none for what it cannot read.
+// patternsOf turns a value of an acl into patterns, by its match method. The value matches if one of
+// the patterns does. It returns nil for a value or a method that it cannot translate.
 func patternsOf(method, value string, ignoreCase bool) []pattern {
 	switch method {
 	case "str", "beg", "end", "sub":
@@ -129,7 +130,8 @@ func regexpPatterns(expression string, ignoreCase bool) (all []pattern) {
 
 const maxAlternatives = 64
 
-// alternatives spells out what a regular expression matches.
+// alternatives returns the texts that a regular expression matches, with the constants of marks for
+// the parts that are not literal.
 func alternatives(re *syntax.Regexp) (all []string) {
 	switch re.Op {
 	case syntax.OpEmptyMatch:

@@ -9,8 +9,8 @@ import (
 	"pen/state"
 )
 
-// listeners are all places where a section waits for clients. Each port gets a service, unless
-// that would lose something and the ports can share one.
+// listeners returns the listeners of a section, one for each port. Ports that can share a service are
+// joined if there would be too many services, or if several could not agree on a client's server.
 func (p *proxy) listeners(to *setup) []listener {
 	ranges := p.ranges()
 	ports, fit := countPorts(ranges, to)
@@ -43,7 +43,7 @@ func countPorts(ranges []boundRange, to *setup) (n int, fit bool) {
 	return len(seen), true
 }
 
-// backends are the sections to whose servers the rules lead.
+// backends returns the sections with servers to which p's rules lead.
 func (p *proxy) backends() (all []*proxy) {
 	for _, r := range p.rules {
 		if r.to != nil && len(r.to.servers) > 0 {
@@ -59,8 +59,8 @@ func (p *proxy) hasTest(is func(*test) bool) bool {
 
 func (p *proxy) mayRoute() bool { return p.hasTest(func(t *test) bool { return t.sample >= ofPath }) }
 
-// needsOneTable reports whether three services could not agree on a client's server: see shareTables.
-// It is false where one service would lose the redispatch.
+// needsOneTable reports whether three or more services of this section could not agree on a client's
+// server; see shareTables. It reports false if a single service would lose `option redispatch`.
 func (p *proxy) needsOneTable() bool {
 	return !p.mayRoute() && slices.ContainsFunc(p.backends(), func(back *proxy) bool {
 		balance := back.set["balance"]
@@ -120,13 +120,14 @@ func joinPorts(ranges []boundRange) (all []listener) {
 
 const redispatchSetting = "option redispatch"
 
-// redispatch keeps the option, which needs no line, but see reportLostRedispatch.
+// redispatch stores `option redispatch` for reportLostRedispatch. pen needs no line for it.
 func (p *proxy) redispatch(s *statement) {
 	p.set[redispatchSetting] = s
 	p.h.notes.add(needless, s.at, settingName(s), byItself)
 }
 
-// reportLostRedispatch is for servers without a port, whose further ports have no failover.
+// reportLostRedispatch reports `option redispatch` in a service with several ports whose servers use
+// the client's port. pen tries another server only at the first port.
 func (s *service) reportLostRedispatch(back *proxy, notes *Notes) {
 	const text = "only a failed connect to the first port tries another server, so at the others a dead server's clients are reset"
 	switch from := back.set[redispatchSetting]; {
@@ -138,8 +139,9 @@ func (s *service) reportLostRedispatch(back *proxy, notes *Notes) {
 	}
 }
 
-// spareFirstPort turns the blacklist off if no check says whether servers without a port are up. The
-// first port would decide that for all others, and it is as likely closed as any of its range.
+// spareFirstPort turns the blacklist off in a service without a check whose servers use the client's
+// port. Otherwise a refused connect at the first port would take a server out at all ports, although
+// that port is as likely to be closed as any other.
 func (s *service) spareFirstPort(notes *Notes) {
 	if !s.hasKeyword("health") && slices.ContainsFunc(s.servers, func(v server) bool { return v.samePort }) {
 		s.say(s.at, "blacklist", "0")

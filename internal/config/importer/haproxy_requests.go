@@ -9,7 +9,7 @@ import (
 	"pen/state"
 )
 
-// httpRequest takes over a rule about requests.
+// httpRequest sorts a line of `http-request` into header rules, statistics pages and other rules.
 func (p *proxy) httpRequest(s *statement) {
 	switch {
 	case p.headerAction(s):
@@ -27,7 +27,8 @@ var boundsBodySize = regexp.MustCompile(`(?i)(req\.body_size|hdr(_val)?\(content
 
 var anyHostLine = regexp.MustCompile(`^(?i)\^host: ?(\.\*|\(\.\*\))?\$? host: ?([\w.:-]+)$`)
 
-// oldRewrite is reqrep and reqirep, of versions before 2.1, which replace a line of the request.
+// oldRewrite translates reqrep and reqirep, which replace a line of the request. haproxy had them
+// before version 2.1.
 func (p *proxy) oldRewrite(s *statement) {
 	if m := anyHostLine.FindStringSubmatch(s.arg(1) + " " + s.arg(2)); m != nil {
 		p.header(s, state.HeaderSet, "Host", m[2], s.text(3))
@@ -36,7 +37,8 @@ func (p *proxy) oldRewrite(s *statement) {
 	}
 }
 
-// errorFile is only a loss if somebody has made the page: the others are what haproxy sends anyway.
+// errorFile reports an `errorfile` line. It is a loss only for a custom page, since haproxy's stock
+// pages say no more than its built-in responses.
 func (p *proxy) errorFile(s *statement) {
 	severity := missing
 	if isStockPage(s.arg(1), s.arg(2)) {

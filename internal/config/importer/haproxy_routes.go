@@ -45,7 +45,8 @@ func covers(a, b string) bool {
 	return a == b || (wild && strings.HasPrefix(b, prefix) && strings.HasSuffix(b[len(prefix):], suffix))
 }
 
-// bySpecificity orders paths, or an exact name and another, so that the later one wins.
+// bySpecificity orders paths from the least to the most specific. It also orders two names, if at
+// least one has no wildcard.
 func bySpecificity(a, b string) int {
 	if !strings.Contains(a, "*") && !strings.Contains(b, "*") {
 		return cmp.Compare(a, b)
@@ -102,7 +103,8 @@ func lookUp(routes []plannedRoute, path string) outcome {
 	return outcome{}
 }
 
-// checkStrip takes a prefix out of the outcome that this route cannot cut off.
+// checkStrip clears the outcome's strip, and reports the loss, unless it is the route's whole path.
+// pen can strip nothing else.
 func (r *plannedRoute) checkStrip() {
 	segments, _, wild := strings.Cut(r.path, "*")
 	if wild {

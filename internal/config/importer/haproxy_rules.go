@@ -12,10 +12,10 @@ import (
 type stage uint8
 
 const (
-	atConnection stage = iota + 1 // before the PROXY header
+	atConnection stage = iota + 1 // before the PROXY header is read
 	atSession
 	atContent // a backend's rules begin here
-	atMonitor // from here on they need mode http
+	atMonitor // this stage and the later ones, except atSwitch, need mode http
 	atBlock
 	atRequest
 	atRewrite
@@ -36,7 +36,7 @@ type rule struct {
 	stage   stage
 	when    predicate
 
-	accepts bool         // it ends its stage
+	accepts bool         // it skips the remaining rules of its stage
 	refuses bool         // it has an answer that keeps the client out
 	answer  string       // the lines of pen's configuration that give its answer
 	headers []headerRule // the header rules that belong to the answer
@@ -48,7 +48,7 @@ type rule struct {
 	reported            map[string]bool
 }
 
-// report says something about the rule, once.
+// report adds a note about the rule, unless the rule has had this text before.
 func (r *rule) report(s severity, text string) {
 	if r.reported == nil {
 		r.reported = map[string]bool{}
@@ -67,7 +67,7 @@ func (r *rule) markApplied() {
 	}
 }
 
-// note says something about the rule if its section gets into the new file.
+// note adds a note about the rule that is reported only if part of its section gets into the new file.
 func (r *rule) note(s severity, text string) {
 	r.section.note(s, r.at, r.title, text)
 	r.markApplied()
@@ -85,7 +85,8 @@ func blockingIf(opens bool, otherwise severity) severity {
 	return otherwise
 }
 
-// addRule keeps a line for readRules, since its lists and its backend may follow it.
+// addRule stores a rule's line for readRules, since its acl lines and its backend may come later in
+// the file.
 func (p *proxy) addRule(s *statement) { p.ruleLines = append(p.ruleLines, s) }
 
 // readRules puts the rules of a section into the order in which they apply. The default backend is
@@ -136,7 +137,7 @@ func (p *proxy) canBeBypassed(s *statement) bool {
 
 var refuses = words("reject deny silent-drop tarpit block auth")
 
-// readRule returns nil for a rule that has no place in the new file.
+// readRule parses a rule's line. It adds a note and returns nil if the rule is not translated.
 func (p *proxy) readRule(s *statement) *rule {
 	first := map[string]int{"http-request": 1, "tcp-request": 2}[s.arg(0)]
 	r := &rule{
@@ -192,8 +193,8 @@ func (p *proxy) readRule(s *statement) *rule {
 	return r
 }
 
-// setVariable lets a variable stand for a fetch, if every request reaches its rule, and nothing else
-// sets it or changes what it holds.
+// setVariable lets a variable stand for a fetch, if every request reaches the rule that sets it, and
+// no other rule sets the variable or rewrites the path that it holds.
 func (p *proxy) setVariable(at stage, variable, fetch string) {
 	changes := 0
 	for _, s := range p.ruleLines {
@@ -221,13 +222,14 @@ func (r *rule) readBackend(name string) bool {
 	return r.to != nil
 }
 
-// outcome is what becomes of a request. Without servers and without an answer nobody serves it.
+// outcome is what happens to a request. If it has neither a backend nor an answer, the request is not
+// served.
 type outcome struct {
 	back    *proxy // its servers get the request
 	answer  string
 	headers *proxy  // the backend whose header rules apply to the answer
 	strip   string  // the prefix that the path loses
-	clients clients // the others are refused
+	clients clients // the clients that are admitted
 }
 
 // decision is an outcome, and the rule that has led to it.
@@ -240,12 +242,13 @@ func (d decision) isRefusal() bool { return d.by.refuses || (d.back == nil && d.
 
 const untestable = "pen cannot test all of this condition: "
 
-// decide does what haproxy does with a request. by is nil if no rule ends its way.
+// decide runs the rules on a request as haproxy would. The result's by is nil if no rule answers the
+// request or chooses a backend.
 func decide(rules []*rule, q request) (d decision) {
 	var accepted stage
-	var exception *rule // it might have accepted the request
+	var exception *rule // an untestable rule that might have accepted the request
 	diverted := false   // another backend might have got it
-	samePath := true    // haproxy has q.path, too
+	samePath := true    // q.path is still the path that haproxy's rules would see
 	for ; len(rules) > 0; rules = rules[1:] {
 		r := rules[0]
 		if r.stage == accepted {
@@ -322,7 +325,7 @@ func (r *rule) backendRules() []*rule {
 func (r *rule) reportUntestable() {
 	limit := slices.IndexFunc(r.when.tests, func(t *test) bool { return t.advice != "" })
 	switch {
-	case r.untestable: // it has been reported
+	case r.untestable: // the rule has been reported already
 	case r.arg(1) == "auth":
 		r.report(blocking, noAuth)
 	case r.guards() && limit >= 0:

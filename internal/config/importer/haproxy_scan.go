@@ -9,9 +9,9 @@ import (
 	"pen/internal/config"
 )
 
-// environment knows the variables that haproxy would find.
+// environment holds the environment variables that haproxy would see.
 type environment struct {
-	set    map[string]string // by the file itself
+	set    map[string]string // the variables that the file itself sets
 	lookup func(string) (string, bool)
 }
 
@@ -34,7 +34,7 @@ type scanner struct {
 	words   []word
 	quote   byte
 	unknown []string // variables that are not set, even if the line has a default
-	values  int      // bytes of the others
+	values  int      // bytes that the values of variables have added to the line
 }
 
 // maxValues bounds what variables add to a line, in bytes.
@@ -107,7 +107,8 @@ func (s *scanner) inAddress() bool {
 		(len(s.words) == 2 && s.words[0].text == "server")
 }
 
-// escape reads what a backslash stands for. Before other characters it is one itself.
+// escape reads an escape sequence. Before a character that it does not escape, a backslash stands for
+// itself.
 func (s *scanner) escape() error {
 	rest := s.line[s.at+1:]
 	if rest == "" {
@@ -179,7 +180,8 @@ var haproxySections = map[string]bool{
 	"log-forward": true, "http-errors": true, "fcgi-app": true, "crt-store": true, "traces": true, "acme": true, "log-profile": true, "ruleset": true,
 }
 
-// haproxy's unit may set variables that the operator's shell lacks.
+// unsetVariable is the note for a variable without a value. haproxy's unit may set variables that the
+// operator's shell lacks.
 const unsetVariable = "is not set: import again with haproxy's environment variables, unless they lack it too"
 
 // scan splits the lines of a file into words, and passes each statement to h.line unless a conditional

@@ -15,13 +15,13 @@ type proxy struct {
 	at    config.Pos
 	lines []config.Pos
 
-	set            map[string]*statement // settings of which the last one counts, by their words
+	set            map[string]*statement // the last line of each setting, by settingName
 	binds          []*statement
 	servers        []serverLine
 	defaultServers []*statement            // the default-server lines read so far
 	lists          map[string][]*statement // acl, by name
 	ruleLines      []*statement
-	inFile         bool // something of it is in the new file
+	inFile         bool // part of the section is in the new file
 	checkRules     []checkRule
 	headers        []headerRule // the rules that become `header` lines
 	stats          []*statement // the lines that ask for the statistics page
@@ -34,7 +34,7 @@ type proxy struct {
 	reads     bool               // its services can parse requests
 	upgraded  bool               // its `mode http` is from upgradeToHTTP
 
-	asFrontend, asBackend int          // services with servers that were made of it
+	asFrontend, asBackend int          // how many services with servers were made from this section, in each role
 	limited               []config.Pos // its servers that have a maxconn
 }
 
@@ -127,12 +127,12 @@ func (p *proxy) child(s *statement) *proxy {
 	return c
 }
 
-// note says something about the section once it is known to be used.
+// note stores a note that is reported only if part of the section gets into the new file; see used.
 func (p *proxy) note(s severity, at config.Pos, subject, text string) {
 	p.notes = append(p.notes, remark{s, at, subject, text})
 }
 
-// used says what there is to say about a section of which something is in the new file.
+// used records that part of the section is in the new file, and reports its stored notes.
 func (p *proxy) used() {
 	p.inFile = true
 	p.h.markTranslated(p.at)
@@ -142,7 +142,7 @@ func (p *proxy) used() {
 	p.notes = nil
 }
 
-// get returns a setting that gets into the new file, or nil.
+// get returns the line of a setting, or nil, and marks that line as translated.
 func (p *proxy) get(name string) *statement {
 	s := p.set[name]
 	if s != nil {
@@ -151,8 +151,8 @@ func (p *proxy) get(name string) *statement {
 	return s
 }
 
-// has reports whether a setting is on, and that the new file says so.
+// has reports whether the section has a setting, and marks its line as translated.
 func (p *proxy) has(name string) bool { return p.get(name) != nil }
 
-// http reports whether requests are read.
+// http reports whether the section has `mode http`, and marks its `mode` line as translated.
 func (p *proxy) http() bool { return p.get("mode") != nil && p.get("mode").arg(1) == "http" }

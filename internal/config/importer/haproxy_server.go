@@ -18,10 +18,10 @@ type backendServer struct {
 	proxyOut     string // version of the PROXY protocol
 	checked      bool
 	checkTLS     bool
-	resolved     bool // looked up again and again
+	resolved     bool // haproxy looks up the server's name periodically
 	checkPort    int
 	interval     string
-	fastInterval string // while the result is changing
+	fastInterval string // the interval while the check's result is changing
 	rise, fall   int
 
 	checkProxy        bool // checks begin with a PROXY header, at whichever port
@@ -29,14 +29,14 @@ type backendServer struct {
 	source, slowStart string
 }
 
-// serverValued are the options of `server` that take a word.
+// serverValued are the options of `server` that take a value.
 var serverValued = words("addr agent-addr agent-inter agent-port agent-send alpn ca-file check-alpn check-proto check-sni ciphers ciphersuites cookie crl-file crt " +
 	"downinter error-limit fall fastinter id init-addr inter log-proto max-reuse maxconn maxqueue minconn namespace npn observe on-error on-marked-down " +
 	"on-marked-up pool-low-conn pool-max-conn pool-purge-delay port proto proxy-v2-options redir resolve-net resolve-opts resolve-prefer resolvers rise " +
 	"slowstart sni socks4 source ssl-max-ver ssl-min-ver tcp-ut track verify verifyhost weight ws usesrc log-bufsize pool-conn-name hash-key guid interface " +
 	"curves sigalgs client-sigalgs tcp-md5sig init-state strict-maxconn-value")
 
-// serverTreatments say what becomes of the options that need no code.
+// serverTreatments say how the untranslated options of `server` are reported.
 var serverTreatments = merged(
 	dangerous("pen does not send servers a client certificate or check theirs for revocation", "crt", "crl-file"),
 	lost("`health_host` is the name in checks", "check-sni"),
@@ -75,7 +75,8 @@ func followsClientPort(s serverLine) bool {
 	return (port == "" && !strings.HasPrefix(host, "/") && !strings.HasPrefix(host, "_")) || strings.ContainsAny(port, "+-")
 }
 
-// backendServers are the servers of a section.
+// backendServers parses the section's server lines, expands templates, and returns the servers that
+// pen can use.
 func (p *proxy) backendServers() (all []backendServer) {
 	for _, line := range p.servers {
 		s := line.statement
@@ -135,7 +136,8 @@ func (p *proxy) templateRange(s *statement) (first, count int) {
 	return first, last - first + 1
 }
 
-// serverAddress reads where a server is. It reports whether pen can use the address.
+// serverAddress sets b's address and port from word i of s. It reports whether pen can use the
+// address.
 func (p *proxy) serverAddress(b *backendServer, s *statement, i int) bool {
 	host, port, ok := splitAddress(s.arg(i))
 	switch {
@@ -145,7 +147,7 @@ func (p *proxy) serverAddress(b *backendServer, s *statement, i int) bool {
 	case host == "" || host == "0.0.0.0" || host == "*":
 		p.h.notes.add(danger, s.at, s.subject(i+1), "pen connects to configured servers, not to the client's original destination")
 		return false
-	case strings.HasPrefix(host, "/") && p.h.global.has("chroot"): // haproxy connects from inside it
+	case strings.HasPrefix(host, "/") && p.h.global.has("chroot"): // haproxy's path is relative to its chroot
 		host = p.h.file("chroot", "."+host)
 	}
 	b.address = host
@@ -157,7 +159,7 @@ func (p *proxy) serverAddress(b *backendServer, s *statement, i int) bool {
 	return true
 }
 
-// options takes over what stands behind a server, or in default-server.
+// options applies the options of a `server` or `default-server` line, from word first on.
 func (b *backendServer) options(p *proxy, s *statement, first int) {
 	for i := first; i < len(s.words); i++ {
 		option, value := s.arg(i), ""

@@ -5,13 +5,14 @@ import (
 	"strings"
 )
 
-// serverTLS are the options of a server that say how it is talked to.
+// serverTLS holds the options of a server line for TLS to that server.
 type serverTLS struct {
 	tls                             bool
 	verify, caFile, verifyHost, sni string
 }
 
-// tlsToServers has a service talk to all its servers as to the first one.
+// tlsToServers writes the service's `ssl_servers` lines from the options of its first server, and
+// reports the servers that differ.
 func (h *haproxy) tlsToServers(s *service, servers []backendServer) {
 	if len(servers) == 0 {
 		return

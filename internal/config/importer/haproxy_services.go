@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// services makes a service of each address on which a frontend waits, with the servers of its
-// backend.
+// services makes a service for each address on which a frontend listens, and for each target of their
+// routes.
 func (h *haproxy) services(to *setup) {
 	h.globalLines(to)
 	for _, p := range h.proxies {
@@ -45,7 +45,7 @@ func (h *haproxy) services(to *setup) {
 	h.clientLog(to)
 }
 
-// leaveOut says once about all lines of a section why they are not in the new file.
+// leaveOut reports all lines of a section in one note, which says why they are not in the new file.
 func (p *proxy) leaveOut(s severity, why string) {
 	for _, at := range p.lines {
 		p.h.notes.add(s, at, p.kind+" "+p.name, why)
@@ -53,8 +53,8 @@ func (p *proxy) leaveOut(s severity, why string) {
 	p.notes = nil
 }
 
-// balance says how the clients of a frontend get to the servers of a backend. port is the one
-// to which they came.
+// balance writes the servers of back into the service, with the settings for balancing, checks and
+// connections. p is the frontend, and port the port at which its clients arrive.
 func (h *haproxy) balance(s *service, p, back *proxy, port int) {
 	servers := back.backendServers()
 	h.settings(s, p, back)
@@ -113,7 +113,7 @@ func (s *service) addServers(port int, servers []backendServer) {
 	}
 }
 
-// clientLog writes down clients where haproxy does.
+// clientLog writes `access_log` if a section in the new file has a `log` line.
 func (h *haproxy) clientLog(to *setup) {
 	written := false
 	for _, p := range h.proxies {
@@ -145,7 +145,8 @@ func (h *haproxy) clientLog(to *setup) {
 	}
 }
 
-// logTarget keeps a `log` line. Of several the last counts, but each on another machine is a loss.
+// logTarget stores a `log` line, of which the last counts. It reports each line that names another
+// machine.
 func (p *proxy) logTarget(s *statement) {
 	p.keep(s)
 	if host, _, _ := splitAddress(s.arg(1)); !localLog.MatchString(host) {

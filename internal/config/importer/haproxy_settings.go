@@ -57,8 +57,8 @@ func (h *haproxy) settings(s *service, p, back *proxy) {
 	}
 }
 
-// retries translates the line of that name, or haproxy's default of 3. It matters only where clients
-// return to their servers.
+// retries translates a backend's `retries`, or haproxy's default of 3. It writes nothing for a service
+// without stickiness, since retries matter only where clients return to their servers.
 func (h *haproxy) retries(s *service, back *proxy) {
 	n, at := 3, back.at
 	if from := back.get("retries"); from != nil {
@@ -96,15 +96,16 @@ func (h *haproxy) queue(s *service, back *proxy, servers []backendServer) {
 	}
 }
 
-// limitQueue gives the queue half of conn_max, where the service has both: a client that waits
-// takes one of its places.
+// limitQueue sets `queue` to half of `conn_max`, if the service has both: a waiting client occupies a
+// connection slot.
 func (s *service) limitQueue() {
 	if n, _ := strconv.Atoi(s.value("conn_max")); n > 0 && s.hasKeyword("queue") {
 		s.lines[s.index("queue")].words = []string{"queue", strconv.Itoa(min(n-n/2, state.MaxQueue))}
 	}
 }
 
-// duration is a time that gets into the new file, in whole seconds.
+// duration returns a timeout of p in seconds, rounded up, and its line. The line is nil if the timeout
+// is not set or is invalid.
 func (h *haproxy) duration(p *proxy, name string) (int, *statement) {
 	s := p.get(name)
 	if s == nil {
@@ -121,8 +122,8 @@ func (h *haproxy) duration(p *proxy, name string) (int, *statement) {
 	return seconds, s
 }
 
-// idle is for how long a connection may be silent. pen counts traffic in either direction, so the
-// longest time counts: no connection ends sooner than with haproxy.
+// idle writes `idle_timeout` from haproxy's timeouts for client, server and tunnel. pen has one
+// timeout for both directions, so it takes the longer: no connection ends sooner than with haproxy.
 func (h *haproxy) idle(s *service, p, back *proxy) {
 	client, from := h.duration(p, "timeout client")
 	server, other := h.duration(back, "timeout server")
@@ -145,8 +146,8 @@ func (h *haproxy) idle(s *service, p, back *proxy) {
 	}
 }
 
-// proxyHeaders tells servers the clients' addresses by the PROXY protocol: all of a service, or
-// none.
+// proxyHeaders writes `proxy_out` if all servers get the same version of the PROXY header, and reports
+// them if they differ. It also writes `resolve` if haproxy looks up a server's name again.
 func (h *haproxy) proxyHeaders(s *service, servers []backendServer) {
 	if i := slices.IndexFunc(servers, func(b backendServer) bool { return b.proxyOut != servers[0].proxyOut }); i >= 0 {
 		h.notes.add(blocking, servers[i].at, "send-proxy", "all servers of a service get a PROXY header of one version, or none: here none does, so clients could send their own")

@@ -50,7 +50,8 @@ func (h *haproxy) statsPage(to *setup, p *proxy) {
 
 const pageIsForwarded = "requests for this page now go to the servers, if any, since pen serves it only on a separate port: "
 
-// lostStatsPages reports pages that share their port with a service.
+// lostStatsPages reports the statistics pages that share their port with a service, whose servers now
+// get the requests for them.
 func (h *haproxy) lostStatsPages() {
 	for _, p := range h.proxies {
 		for _, s := range p.stats {

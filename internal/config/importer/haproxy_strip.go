@@ -8,14 +8,15 @@ import (
 // strip is an action that cuts a prefix off the path.
 type strip struct {
 	prefix   string
-	bare     bool // it also applies to the prefix alone
-	midway   bool // and where the segment goes on behind the prefix
-	anywhere bool // and where the prefix is not at the start
+	bare     bool // it also applies to a path that is only the prefix
+	midway   bool // it also applies if the prefix ends within a segment
+	anywhere bool // it also applies if the prefix is not at the start
 	doubles  bool // it leaves two slashes
-	loose    bool // and to other text: any character for a dot, another case, or the query
+	loose    bool // it also matches other text: any character for a dot, another case, or the query
 }
 
-// stripForms are the usual ways to write one. The groups are the prefix and what follows it.
+// stripForms match the usual ways to strip a prefix in haproxy. The groups are the prefix and what
+// follows it.
 var stripForms = func() (all []*regexp.Regexp) {
 	const prefix, slash = `((?:/[\w~.-]+)*)`, `(/|/\?|/\*|\[/\]\?)`
 	for _, form := range []string{

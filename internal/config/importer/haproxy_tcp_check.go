@@ -11,8 +11,8 @@ import (
 	"pen/internal/config"
 )
 
-// dialogue reads the send and expect rules of tcp-check. pen can hold one HTTP exchange, a
-// dialogue with Redis, or one exchange of texts.
+// dialogue translates the send and expect rules of tcp-check. A check of pen can do one HTTP exchange,
+// a dialogue with Redis, or one exchange of texts.
 func (h *haproxy) dialogue(c *check, rules []*statement) {
 	http := h.httpDialogue(c, rules)
 	redis := slices.ContainsFunc(rules, func(rule *statement) bool {
@@ -67,7 +67,8 @@ func (c *check) exchange(rules []*statement) bool {
 	return true
 }
 
-// literal returns the text of a rule that has one of two forms and no options, or else nothing.
+// literal returns the text of a rule whose words before the text are exactly plain, or the decoded
+// text if they are exactly hexadecimal. Otherwise it returns "".
 func literal(rule *statement, plain, hexadecimal string) string {
 	args := rule.args(1)
 	if len(args) == 0 {

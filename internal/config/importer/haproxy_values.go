@@ -29,7 +29,7 @@ func splitAddress(text string) (host, port string, ok bool) {
 	return text, port, true
 }
 
-// parseDuration reads a time of haproxy and gives whole seconds: a part of one counts as one.
+// parseDuration parses a time of haproxy, and returns it in seconds, rounded up.
 func parseDuration(text string) (seconds int, err error) {
 	n, err := parseMicroseconds(text)
 	if whole := (n + 1e6 - 1) / 1e6; err == nil && whole <= math.MaxInt32 {

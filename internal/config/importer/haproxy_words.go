@@ -4,14 +4,14 @@ import (
 	"maps"
 )
 
-// treatment is what becomes of a word of haproxy.
+// treatment says how a keyword of the source is translated, or else how it is reported.
 type treatment struct {
 	severity  severity
-	text      string                   // what is to be said, if it is not translated
-	translate func(*proxy, *statement) // nil if pen has nothing like it
+	text      string                   // the note, if the keyword is not translated
+	translate func(*proxy, *statement) // nil: the keyword is only reported
 }
 
-// What is said about several words is the same text, so that it is said once.
+// Keywords share these texts, so that their notes are merged into one.
 const (
 	noRules      = "`route NAME[/PATH] SERVICE` matches only names and paths: rewrite the rule with these, or give these servers a port of their own"
 	noChange     = "pen changes only headers, with `header`, and strips path prefixes: let the servers do the rest"
@@ -43,13 +43,14 @@ func protective(text string, words ...string) map[string]treatment {
 	return all(treatment{severity: blocking, text: text}, words)
 }
 
-// unneeded are words that change neither who is served, nor by whom, nor what is sent. A word
-// belongs here only if the manual of its program, or a comparison, shows that.
+// unneeded returns the treatment of keywords that change neither who is served, nor by whom, nor what
+// is sent. A keyword belongs here only if the manual of its program, or a comparison, shows that.
 func unneeded(text string, words ...string) map[string]treatment {
 	return all(treatment{severity: needless, text: text}, words)
 }
 
-// kept are settings of which the last one counts.
+// kept returns the treatment of settings that are stored for later translation. The last line of each
+// counts.
 func kept(words ...string) map[string]treatment {
 	return all(treatment{translate: (*proxy).keep}, words)
 }
@@ -62,10 +63,11 @@ func all(t treatment, words []string) map[string]treatment {
 	return m
 }
 
-// keep notes a setting under the words that name it.
+// keep stores a setting under its settingName, and replaces an earlier one.
 func (p *proxy) keep(s *statement) { p.set[settingName(s)] = s }
 
-// settingName is the name of a setting: its first word, or two where the first one only groups.
+// settingName returns the key of a setting in proxy.set: its first word, or two words if the first
+// only names a group, such as `timeout`. All options for checks have the key checkSetting.
 func settingName(s *statement) string {
 	switch s.arg(0) {
 	case "option", "timeout", "stats", "stick":
@@ -77,8 +79,8 @@ func settingName(s *statement) string {
 	return s.arg(0)
 }
 
-// proxyWords are the words of defaults, frontend, backend and listen; the more exact row of two
-// words counts.
+// proxyWords are the keywords of defaults, frontend, backend and listen. A row for a line's first two
+// words overrides the row for its first word.
 var proxyWords = merged(
 	kept("mode", "balance", "maxconn", "backlog", "source", "default_backend", "stick-table", "cookie", "http-reuse", "disabled", "hash-type", "retry-on", "retries",
 		"timeout connect", "timeout client", "timeout server", "timeout tunnel", "timeout check", "timeout queue",
@@ -156,7 +158,7 @@ func merged(parts ...map[string]treatment) map[string]treatment {
 	return m
 }
 
-// word takes a line of a section over, or says what becomes of it.
+// word translates, stores or reports a line of the section p, as its keyword's treatment says.
 func (h *haproxy) word(p *proxy, s *statement) {
 	if p == h.global {
 		h.globalWord(s)
@@ -188,7 +190,7 @@ func isUnneeded(s *statement) bool {
 
 const unknownWord = "unknown to the import: check in haproxy's manual whether you need it"
 
-// oldTimeout takes a word of old versions over as today's timeout of that name.
+// oldTimeout returns the translation of an obsolete keyword, such as contimeout, into `timeout NAME`.
 func oldTimeout(name string) func(*proxy, *statement) {
 	return func(p *proxy, s *statement) {
 		p.keep(&statement{

@@ -14,23 +14,23 @@ import (
 // check is how the servers of a service are checked.
 type check struct {
 	at       config.Pos
-	words    []string // behind `health`
-	interval float64  // seconds; 0: as pen does
+	words    []string // the arguments of `health`
+	interval float64  // seconds; 0: pen's default
 	fast     float64  // the interval while the verdict is changing
 	timeout  float64
 	rise     int
 	fall     int
 	port     int
-	ownPorts bool // each server names its own, and port is one of them
+	ownPorts bool // each server has its own health_port, and port is one of them
 	host     string
 	headers  []state.HealthHeader
-	tls      bool // the source asks over TLS
-	wrapped  bool // the source or pen begins with a PROXY header, or pen with TLS as for clients
+	tls      bool // the source's check uses TLS
+	wrapped  bool // the source's check sends a PROXY header, or pen's would use that or TLS as for clients
 	user     string
-	password bool // the source logs in with one
+	password bool // the source's check logs in with a password
 }
 
-// lostCheck is for checks without an equal.
+// lostCheck is the note for a check that pen cannot do.
 const lostCheck = "pen has no such check, so a server that it kept out gets clients now: `health exec` can run your own check"
 
 const checkedAlike = "all servers of a service share one check: the first server's is used"
@@ -89,7 +89,8 @@ func (c *check) unchecked(notes *Notes, at config.Pos) {
 	notes.add(danger, at, "server without a check", "pen checks all servers of a service, so this one gets no clients unless it passes the same check")
 }
 
-// spareMySQL replaces bare connects to the port of MySQL, which blocks addresses that never log in.
+// spareMySQL replaces `health tcp` at port 3306 with `health mysql`: MySQL blocks addresses that
+// connect and never log in.
 func (s *service) spareMySQL(notes *Notes) {
 	i := s.index("health")
 	if s.value("health") != "tcp" {

@@ -59,7 +59,7 @@ func Import(o Options, names ...string) ([]File, *Notes, error) {
 // importJob is the state of one import.
 type importJob struct {
 	Options
-	at         config.Pos // for notes about the whole
+	at         config.Pos // the position for notes that concern no single line
 	notes      *Notes
 	haproxy    []*source
 	keepalived *keepalivedFile
@@ -163,7 +163,7 @@ func (j *importJob) files(index int) []File {
 	return append(w.scripts, file)
 }
 
-// split divides a configuration into the node's own file and that for `penctl apply`.
+// split divides a configuration into the node's own file and the file for `penctl apply`.
 func (f File) split() []File {
 	own, shared := config.SplitShared(string(f.Text) + "stored_config\n")
 	f.Text = []byte(own)

@@ -48,7 +48,7 @@ type keepalived struct {
 	*keepalivedFile
 	to         *setup
 	others     []*block  // instances and groups that belong to other setups
-	haproxy    []*source // its files, if pen replaces it as well
+	haproxy    []*source // haproxy's files, if pen replaces haproxy as well
 	scriptUser string    // who runs programs unless the file says otherwise; empty: root
 
 	instances []*instance
@@ -58,7 +58,8 @@ type keepalived struct {
 	trackUsers, notifyUsers []runAs
 }
 
-// translate does all but the tracked checks, which depend on haproxy's services.
+// translate fills the setup from keepalived's file, except for the tracked checks, which depend on
+// haproxy's services.
 func (k *keepalived) translate() {
 	k.replaceOwnLinks()
 	for _, b := range k.others {
@@ -74,7 +75,7 @@ func (k *keepalived) translate() {
 
 func (k *keepalived) markTranslated(at config.Pos) { k.carried[lineOf(at)] = true }
 
-// markBlockTranslated notes that the new file has a block with all that is in it.
+// markBlockTranslated marks a block and all its contents as translated.
 func (k *keepalived) markBlockTranslated(b *block) {
 	k.markTranslated(b.at)
 	for _, inner := range b.inner {
@@ -82,7 +83,7 @@ func (k *keepalived) markBlockTranslated(b *block) {
 	}
 }
 
-// say says the same about a block and all that is in it.
+// say adds one note for a block and all its contents.
 func (k *keepalived) say(s severity, b *block, subject, text string) {
 	k.notes.add(s, b.at, subject, text)
 	for _, inner := range b.inner {
@@ -122,7 +123,7 @@ func (k *keepalived) section(b *block) {
 	}
 }
 
-// treat reports a block that needs no code.
+// treat reports an untranslated block as the table says, or as unknown.
 func (k *keepalived) treat(table map[string]treatment, b *block) {
 	t, ok := table[b.arg(0)]
 	if !ok {

@@ -12,8 +12,8 @@ import (
 	"pen/internal/host/program"
 )
 
-// Many tracked scripts watch the balancer that pen replaces. Such a check would fail on all nodes,
-// and leave the addresses without a holder. But a script that is dropped may have watched more.
+// builtIn is the note for a tracked check that is dropped because it watches the balancer that pen
+// replaces. Such a check would fail on all nodes, and leave the addresses without a holder.
 
 const builtIn = "pen releases the address when it fails, or reaches no server or no client"
 
@@ -49,7 +49,8 @@ var processTest = regexp.MustCompile(`^(?:\S*/)?` +
 	`(?: +-[qsx]| +--quiet)* +(?:\S*/)?(\w+)(?:\.service| +status| +--quiet)?` +
 	`(?: *(?:[12&]?> */dev/null|2>&1))*(?: *&& *exit 0)?(?: *\|\| *exit 1)?$`)
 
-// withoutProcessTest returns what is left of a command if the balancer always runs; nil: nothing.
+// withoutProcessTest returns a command without its tests of whether the old balancer runs, or nil if
+// nothing else is left.
 func (k *keepalived) withoutProcessTest(argv []string) []string {
 	isTest := func(command string) bool {
 		m := processTest.FindStringSubmatch(strings.TrimSpace(command))
@@ -108,7 +109,8 @@ func programOf(argv []string) string {
 	return argv[0]
 }
 
-// scriptText returns the text of a program, which is empty for a binary, and whether it is there.
+// scriptText returns the text of a program, which is empty for a binary. found is false if the file is
+// missing or may not be read.
 func scriptText(name string) (text string, found bool) {
 	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
 		return "", false

@@ -11,7 +11,8 @@ func isCheck(b *block) bool {
 	return strings.HasSuffix(b.arg(0), "_CHECK") || b.arg(0) == "HTTP_GET" || b.arg(0) == "SSL_GET"
 }
 
-// checks are what is asked of a service's servers: of all the same.
+// checks writes the service's health check from the virtual_server b. pen has one check for all
+// servers, so the first that it can translate counts, and differing ones are reported.
 func (k *keepalived) checks(s *service, b *block) {
 	var first *check
 	var unchecked []*block
@@ -21,7 +22,7 @@ func (k *keepalived) checks(s *service, b *block) {
 			interval = k.seconds(w)
 		}
 		all := w.inner
-		if isCheck(w) { // for all servers at once
+		if isCheck(w) { // a check in the virtual_server itself applies to all servers
 			all = []*block{w}
 		} else if w.arg(0) != "real_server" {
 			continue
@@ -34,7 +35,7 @@ func (k *keepalived) checks(s *service, b *block) {
 				continue
 			}
 			one, ok := k.check(c, b, w)
-			if strconv.Itoa(one.port) == w.arg(2) { // the server's own
+			if strconv.Itoa(one.port) == w.arg(2) { // the server's own port
 				one.port = 0
 			}
 			switch {
@@ -68,7 +69,8 @@ func (k *keepalived) checks(s *service, b *block) {
 // inheritedByChecks are the words of a check that may stand in the blocks around it.
 var inheritedByChecks = words("virtualhost connect_timeout retry delay_before_retry")
 
-// check reads one, with what the blocks around it say, outermost first.
+// check reads the check b, with the settings that it inherits from the blocks around it, outermost
+// first. It returns false for a kind of check that pen lacks.
 func (k *keepalived) check(b *block, around ...*block) (c check, ok bool) {
 	// These are the defaults of keepalived.
 	c.at = b.at
@@ -106,7 +108,7 @@ func (k *keepalived) check(b *block, around ...*block) (c check, ok bool) {
 	return c, true
 }
 
-// wordsOfOneCheck say to which kind of check they belong.
+// wordsOfOneCheck maps the keywords that are valid in only one kind of check to that kind.
 var wordsOfOneCheck = map[string]string{"path": "http", "status_code": "http", "name": "dns"}
 
 func (k *keepalived) checkWords(c *check, words []*block) {
@@ -156,7 +158,8 @@ func (k *keepalived) checkWords(c *check, words []*block) {
 	}
 }
 
-// seconds reads a number of them, which may have a fraction.
+// seconds parses the value of w as seconds, which may have a fraction, and returns at least 0.1. After
+// a mistake it returns 0.
 func (k *keepalived) seconds(w *block) float64 {
 	n, err := strconv.ParseFloat(w.arg(1), 64)
 	if err != nil || !(n >= 0 && n <= 3600) {

@@ -9,8 +9,8 @@ import (
 	"pen/internal/config"
 )
 
-// A part is what moves as one: a vrrp_sync_group with its instances, or an instance outside any.
-// Each becomes a cluster, and an instance of pen.
+// A part is a set of addresses that move together: a vrrp_sync_group with its instances, or an
+// instance outside any group. Each part becomes a cluster, and an instance of pen.
 type part struct {
 	name   string
 	blocks []*block

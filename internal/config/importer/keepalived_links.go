@@ -17,7 +17,7 @@ const (
 	directCable  = "never track a direct cable between the nodes, or the survivor gives the addresses up when the other machine is off"
 )
 
-// implyLink notes an interface that keepalived tracks although no list names it.
+// implyLink adds an interface that keepalived tracks although no track_interface names it.
 func (k *keepalived) implyLink(i *instance, at config.Pos, link string) {
 	entry := &block{statement: statement{at, []word{{text: link}}}}
 	k.tracked = append(k.tracked, tracked{block: entry, kind: "track_interface", of: i, implied: true})
@@ -101,8 +101,8 @@ func (f *keepalivedFile) ownLinks() map[string]string {
 	return parents
 }
 
-// replaceOwnLinks rewrites the lines that name an interface of ownLinks, which disappears with
-// keepalived. They get the interface below it.
+// replaceOwnLinks rewrites the lines that name an interface which keepalived creates, and which
+// disappears with keepalived. They get the name of its parent interface.
 func (f *keepalivedFile) replaceOwnLinks() {
 	parents := f.ownLinks()
 	replace := func(s *block, i int) {

@@ -22,14 +22,16 @@ type hook struct {
 	event, command string
 }
 
-// hookRoles are the words that name a program, with the role for which it runs; none: for all.
+// hookRoles maps keepalived's notify keywords to the role for which the program runs; empty: all
+// roles.
 var hookRoles = map[string]string{"notify_master": "holder", "notify_backup": "standby", "notify_fault": "fault", "notify_stop": "stop", "notify": ""}
 
 // roles pairs pen's roles with their names in keepalived. pen does not report a stop; only the systemd
 // unit's ExecStopPost can.
 var roles = []struct{ pen, keepalived string }{{"holder", "MASTER"}, {"standby", "BACKUP"}, {"fault", "FAULT"}, {"stop", "STOP"}}
 
-// hook takes over a program of an instance or a group, and reports whether s names one.
+// hook reports whether s is a notify line of an instance or a group, and if so adds its program to the
+// setup's hooks.
 func (k *keepalived) hook(s *block, kind, name string, priority int) bool {
 	only, ok := hookRoles[s.arg(0)]
 	if !ok {
@@ -81,7 +83,7 @@ func (k *keepalived) hookCommand(s *block) (command string, named []string) {
 	return command, named
 }
 
-// notify writes the keyword for the roles, and its script.
+// notify writes the `notify` line, and the script that calls the old programs for each role.
 func (w *writer) notify(hooks []hook) {
 	file := w.script("notify", `"$1"`, hooks)
 	for _, h := range hooks {
@@ -91,7 +93,8 @@ func (w *writer) notify(hooks []hook) {
 	}
 }
 
-// notifyServers writes the keyword for the servers of all services, and its script.
+// notifyServers writes the `notify_servers` line, and the script that calls the old programs for each
+// server.
 func (w *writer) notifyServers(services []*service) {
 	var hooks []hook
 	for _, s := range services {

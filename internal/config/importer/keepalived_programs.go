@@ -26,7 +26,7 @@ func (k *keepalived) command(s *block) (command string, rest []string) {
 var (
 	quotedText = regexp.MustCompile(`'([^']*)'|"([^"]*)"|\\(.)`)
 	argument   = regexp.MustCompile(`(?:` + quotedText.String() + `|\S)+`)
-	// shellSyntax matches what was written for a shell. The ? and & of a URL were not.
+	// shellSyntax matches a command line that needs a shell. It does not match the ? and & of a URL.
 	shellSyntax = regexp.MustCompile("[|<>`$]|&&|[;&](\\s|$)|^(\\w+=|[[(!]|exit\\b)")
 	bashSyntax  = regexp.MustCompile(`^(< ?/dev/|\[\[)|&>`)
 )
@@ -91,7 +91,8 @@ var (
 	namesFile      = regexp.MustCompile(`(^|[=@])/`)
 )
 
-// onlyAsksNetwork reports whether a command gives the same result for every user.
+// onlyAsksNetwork reports whether a command is a network client that names no file, and so gives the
+// same result for every user.
 func onlyAsksNetwork(argv []string) bool {
 	return networkClients[path.Base(argv[0])] &&
 		!slices.ContainsFunc(argv[1:], func(arg string) bool { return arg != "/dev/null" && namesFile.MatchString(arg) })
@@ -132,8 +133,8 @@ func (k *keepalived) warnUnchecked(at config.Pos, programs []string) {
 	}
 }
 
-// runAsLine returns the line for the one user that all programs of a kind have in pen. No program
-// becomes root's that was not before.
+// runAsLine returns the keyword's line, with the one user under which pen runs all these programs. It
+// chooses root only if all of them ran as root, so that no program gains privileges.
 func (k *keepalived) runAsLine(keyword string, all []runAs) []line {
 	if len(all) == 0 {
 		return nil

@@ -178,8 +178,8 @@ func (k *keepalivedParser) include(b *block) {
 	}
 }
 
-// expand puts values in the place of $NAME and ${NAME}. What would become longer than a line may be
-// stays as it is.
+// expand replaces $NAME and ${NAME} with their values. It leaves a variable that is unknown, or whose
+// value would make the text longer than config.MaxLine.
 func (k *keepalivedParser) expand(text string) string {
 	if len(k.values) == 0 || !strings.Contains(text, "$") || len(text) > config.MaxLine {
 		return text

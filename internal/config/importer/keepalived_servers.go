@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// virtualWords are the words of a virtual_server that need no code.
+// virtualWords say how the untranslated keywords of a virtual_server are reported.
 var virtualWords = merged(
 	unneeded(byItself, "warmup", "ha_suspend"),
 	lost("a server that fails its check loses its remembered clients too", "inhibit_on_failure"),
@@ -20,7 +20,8 @@ var virtualWords = merged(
 	unneeded(notNeeded, "ip_family", "nat_mask"),
 )
 
-// virtualServer takes a service of the kernel's balancer (LVS) over.
+// virtualServer translates a virtual_server, a service of the kernel's balancer (LVS), into one
+// service for each of its addresses.
 func (k *keepalived) virtualServer(b *block) {
 	addresses := [][2]string{{b.arg(1), b.arg(2)}}
 	switch b.arg(1) {
@@ -55,7 +56,7 @@ func (k *keepalived) virtualServer(b *block) {
 	}
 }
 
-// group are the addresses of a virtual_server_group.
+// group returns the address and port of each entry of the virtual_server_group that b names.
 func (k *keepalived) group(b *block) (all [][2]string) {
 	g := k.find("virtual_server_group", b.arg(2))
 	if g == nil {
@@ -73,7 +74,7 @@ func (k *keepalived) group(b *block) (all [][2]string) {
 	return all
 }
 
-// virtualSettings takes over what stands in a virtual_server. It reports whether servers answer
+// virtualSettings translates the contents of a virtual_server. It reports whether its servers answer
 // clients directly.
 func (k *keepalived) virtualSettings(b *block, s *service) (direct bool) {
 	k.checks(s, b)
@@ -134,7 +135,9 @@ func (k *keepalived) protocol(s *service, w *block) {
 
 var schedulers = words("rr wrr lc wlc sed nq sh mh")
 
-// method says which server a client gets.
+// method writes the service's balancing method and stickiness, and sets the servers' weights. method
+// is the lb_algo line, or the virtual_server if it has none. persistent is the persistence_timeout
+// line, or nil.
 func (k *keepalived) method(s *service, method, persistent *block, direct bool) {
 	if persistent != nil {
 		k.markTranslated(persistent.at)
@@ -183,7 +186,7 @@ func (k *keepalived) method(s *service, method, persistent *block, direct bool) 
 	weigh(servers, weighted)
 }
 
-// realServer takes a server over.
+// realServer adds a real_server or a sorry_server to the service.
 func (k *keepalived) realServer(s *service, b *block) {
 	port, err := strconv.ParseUint(b.arg(2), 10, 16)
 	if _, bad := netip.ParseAddr(b.arg(1)); bad != nil || (err != nil && len(b.words) > 2) {

@@ -17,8 +17,8 @@ import (
 // tracked is an entry of track_script, track_process or track_interface.
 type tracked struct {
 	*block
-	kind string    // the word of the list
-	of   *instance // nil: of a group
+	kind string    // the list's keyword
+	of   *instance // the instance that has the list; nil: a sync group has it
 
 	implied bool // it is the interface of an instance or of an address, and in no list
 }
@@ -70,7 +70,8 @@ func (k *keepalived) tracks() {
 			continue
 		}
 		k.track(definition.at, words)
-		// Nodes that have all lost the link between them have no holder anyway.
+		// A failure of the instance's own interface does not count as strict: nodes that have all lost
+		// the link between them have no holder anyway.
 		between := t.kind == "track_interface" && t.of != nil && t.arg(0) == t.of.link
 		if strict = strict || (weight == 0 && !between); weight != 0 {
 			weighted = append(weighted, t)
@@ -113,7 +114,8 @@ func (k *keepalived) ignoresWeights(i *instance) bool {
 	return i.priority == ownerPriority || (group != nil && group.last("sync_group_tracking_weight") == nil && group.last("global_tracking") == nil)
 }
 
-// weights reports how checks with a weight differ in pen. strict says that there are others too.
+// weights reports how the checks with a weight behave differently in pen, and writes `track_all_down
+// serve` unless strict is set. strict says that a check without a weight is tracked too.
 func (k *keepalived) weights(weighted []tracked, strict bool) {
 	level, text := missing, "under keepalived it did so only if the weight exceeds the difference of their priorities"
 	if k.to.delay < 0 {
@@ -137,7 +139,8 @@ func (k *keepalived) weights(weighted []tracked, strict bool) {
 	}
 }
 
-// definition returns the block that an entry names, or nil. An interface is its own.
+// definition returns the vrrp_script or vrrp_track_process that an entry names, or nil if there is
+// none. For an interface it returns the entry itself.
 func (k *keepalived) definition(t tracked) *block {
 	section := map[string]string{"track_script": "vrrp_script", "track_process": "vrrp_track_process"}[t.kind]
 	if section == "" {
@@ -163,8 +166,8 @@ func weightOf(entry, definition *block) (weight int, reverse bool) {
 	return weight, reverse
 }
 
-// hasOwnWeight reports whether the entry itself gives a weight. keepalived ignores that of an instance's
-// own interface.
+// hasOwnWeight reports whether the entry itself has a weight that counts. keepalived ignores a weight
+// on the instance's own interface.
 func (t tracked) hasOwnWeight() bool {
 	weight, _ := weightOf(t.block, t.block)
 	return weight != 0 && (t.of == nil || t.arg(0) != t.of.link)
@@ -199,7 +202,7 @@ func (k *keepalived) script(b *block) []string {
 			*numbers[name] = 1 // as keepalived corrects it
 		case numbers[name] != nil:
 			*numbers[name] = k.seconds(s)
-		case name == "init_fail", name == "weight": // a node starts as failed
+		case name == "init_fail", name == "weight": // pen's checks start as failed anyway, and weightOf reads the weight
 		default:
 			k.say(missing, s, s.subject(1), unknownKeepalived)
 		}
@@ -225,7 +228,8 @@ func (k *keepalived) script(b *block) []string {
 // maxProcessName is how much of a program's name the kernel keeps.
 const maxProcessName = 15
 
-// process translates a vrrp_track_process. The unit hides other users' processes from pen's user.
+// process translates a vrrp_track_process into a call of pgrep. That runs as root, since pen's systemd
+// unit hides other users' processes from pen's user.
 func (k *keepalived) process(b *block) []string {
 	name := b.arg(1)
 	if s := b.last("process"); s != nil {
@@ -245,8 +249,8 @@ func (k *keepalived) process(b *block) []string {
 	return execWords("pgrep", "-x", regexp.QuoteMeta(name[:min(len(name), maxProcessName)]))
 }
 
-// trackPace writes the one pace that pen has for all checks. No check gets less time than before,
-// for a run or for a verdict.
+// trackPace writes the timing that all tracked checks share in pen. No check gets less time than
+// before, for a run or for a verdict.
 func (k *keepalived) trackPace() {
 	if len(k.paces) == 0 {
 		return

@@ -13,12 +13,12 @@ type instance struct {
 	state    string
 	link     string
 	priority int
-	delay    int // until it takes the addresses back; -1: never
+	delay    int // seconds until it takes the addresses back; -1: never
 
 	elsewhere []vip // its addresses on other interfaces than link, except those with no_track
 }
 
-// instanceWords are what needs no code.
+// instanceWords say how the untranslated keywords of a vrrp_instance are reported.
 var instanceWords = merged(
 	unneeded("nodes authenticate with the cluster's name and key", "virtual_router_id", "authentication"),
 	unneeded("`timing` sets how fast a failure is detected, usually within half a second", "version", "down_timer_adverts"),
@@ -53,7 +53,7 @@ func (k *keepalived) instance(b *block) {
 	} else {
 		k.instances = append(k.instances, i)
 	}
-	for _, s := range b.inner { // where the addresses are may stand behind them
+	for _, s := range b.inner { // the `interface` line may follow the addresses
 		if s.arg(0) == "interface" {
 			i.link = s.arg(1)
 			k.markTranslated(s.at)
@@ -66,7 +66,7 @@ func (k *keepalived) instance(b *block) {
 		}
 	}
 	k.to.mostNodes = max(k.to.mostNodes, countDistinct(k.to.nodes[known:]))
-	for _, s := range b.inner { // they are told the priority
+	for _, s := range b.inner { // hooks come last, since their arguments include the priority
 		k.hook(s, "INSTANCE", b.arg(1), i.priority)
 	}
 	if i.state == "MASTER" && i.delay != 0 {
@@ -133,7 +133,7 @@ func (k *keepalived) instanceWord(i *instance, s *block) {
 	}
 }
 
-// node notes the address of one.
+// node adds word i of s to the addresses of the cluster's nodes.
 func (k *keepalived) node(s *block, i int) {
 	if _, err := netip.ParseAddr(s.arg(i)); err != nil {
 		k.notes.mistake(s.pos(i), "%q is not an address", s.text(i))
@@ -147,7 +147,7 @@ func countDistinct(texts []string) int {
 	return len(slices.Compact(slices.Sorted(slices.Values(texts))))
 }
 
-// address takes a virtual address over: ADDRESS[/LEN] [dev LINK] and more.
+// address adds a virtual address from the line ADDRESS[/LEN] [dev LINK] [OPTION...].
 func (k *keepalived) address(i *instance, s *block) {
 	prefix, err := netip.ParsePrefix(s.arg(0))
 	if err != nil {
@@ -186,10 +186,11 @@ func (k *keepalived) address(i *instance, s *block) {
 	}
 }
 
-// maxLabel is the kernel's limit.
+// maxLabel is the kernel's limit for the label of an address, in bytes.
 const maxLabel = 15
 
-// cluster takes over what the instances say together.
+// cluster sets the cluster's name, priority and preemption from the first instance, and reports the
+// instances that differ. Without a virtual address, it reports the hooks and tracked checks as lost.
 func (k *keepalived) cluster() {
 	if !k.to.clustered() {
 		for _, h := range k.to.hooks {

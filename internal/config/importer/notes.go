@@ -10,12 +10,12 @@ import (
 	"pen/internal/config"
 )
 
-// severity is what a note means for the one who reads it.
+// severity says how much a note matters to the operator.
 type severity uint8
 
 const (
-	mistake  severity = iota // what the source says can not be read
-	missing                  // the new file does not have it
+	mistake  severity = iota // the source has an error
+	missing                  // the new file lacks a setting of the source
 	needless                 // nothing is lost without it
 	danger                   // traffic goes elsewhere
 	blocking                 // what was kept from the servers could reach them, so pen refuses the new file
@@ -25,17 +25,16 @@ func (s severity) String() string {
 	return [...]string{config.SeverityError, config.SeverityWarning, "note", "danger", "danger"}[s]
 }
 
-// Notes are what is to be said about lines of the source. What is the same for several lines is
-// said once.
+// Notes collects the messages about the source's lines. Lines with the same message share one note.
 type Notes struct {
 	all      []*note
 	byText   map[noteKey]*note
-	lines    map[config.Pos]bool // about which something has been said
+	lines    map[config.Pos]bool // the source lines that have a note
 	mistakes int
 	dangers  []remark // for the comments in the new file
 }
 
-// remark is what is said about one line.
+// remark is a message about one line of the source.
 type remark struct {
 	severity      severity
 	at            config.Pos
@@ -45,7 +44,7 @@ type remark struct {
 type noteKey struct {
 	severity   severity
 	file, text string
-	at         config.Pos // of a mistake: each has a note of its own
+	at         config.Pos // set only for a mistake, so that each has its own note
 }
 
 type note struct {
@@ -53,7 +52,7 @@ type note struct {
 	subjects []string // the words of the source that it is about
 	text     string
 	at       []config.Pos
-	seen     map[config.Pos]bool // that are in at
+	seen     map[config.Pos]bool // the positions in at
 }
 
 const (
@@ -61,7 +60,8 @@ const (
 	maxSubjects = 6
 )
 
-// add says something about a word of the source. Equal texts become one note.
+// add adds a note about the line at, whose keyword or option is subject. Equal texts of one severity
+// in one file become one note.
 func (n *Notes) add(s severity, at config.Pos, subject, text string) {
 	if n.lines == nil {
 		n.lines, n.byText = map[config.Pos]bool{}, map[noteKey]*note{}
@@ -96,10 +96,10 @@ func (n *Notes) add(s severity, at config.Pos, subject, text string) {
 	}
 }
 
-// lineOf is a place without its column.
+// lineOf returns a position without its column.
 func lineOf(at config.Pos) config.Pos { return config.Pos{File: at.File, Line: at.Line} }
 
-// mistake says what is wrong with the source itself, and where.
+// mistake reports an error in the source itself.
 func (n *Notes) mistake(at config.Pos, format string, args ...any) {
 	n.add(mistake, at, "", fmt.Sprintf(format, args...))
 }

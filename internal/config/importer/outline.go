@@ -40,7 +40,7 @@ func (o outline) withDangers(dangers []remark) (all outline) {
 	type comment struct {
 		after         int // -1: at the top
 		subject, text string
-		line          int // of a blocking one: each needs its own decision
+		line          int // set only for a blocking note, so that each source line gets its own
 	}
 	after, seen := map[int][]remark{}, map[comment]bool{}
 	for _, d := range slices.SortedStableFunc(slices.Values(dangers), func(a, b remark) int { return comparePos(a.at, b.at) }) {

@@ -29,7 +29,7 @@ type statement struct {
 	words []word
 }
 
-// pos is the place of a word.
+// pos returns the position of word i, or of the statement if there is no such word.
 func (s *statement) pos(i int) config.Pos {
 	at := s.at
 	if i < len(s.words) {
@@ -38,7 +38,7 @@ func (s *statement) pos(i int) config.Pos {
 	return at
 }
 
-// arg is a word, or nothing.
+// arg returns word i, or "" if there is none. The keyword is word 0.
 func (s *statement) arg(i int) string {
 	if i < len(s.words) {
 		return s.words[i].text
@@ -57,7 +57,7 @@ func (s *statement) args(i int) (all []string) {
 	return all
 }
 
-// maxSource bounds a file, in bytes. pen has 256 services, which is far less.
+// maxSource bounds a source file, in bytes. A file for pen's maximum of 256 services is far smaller.
 const maxSource = 4 << 20
 
 // readSource reads a file whole.
@@ -82,7 +82,7 @@ func newSource(name string, data []byte) (*source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	if !strings.Contains(text, "\n") { // the line ends of old
+	if !strings.Contains(text, "\n") { // old Mac files end their lines with CR alone
 		text = strings.ReplaceAll(text, "\r", "\n")
 	}
 	s := &source{name: name}
@@ -92,8 +92,8 @@ func newSource(name string, data []byte) (*source, error) {
 	return s, nil
 }
 
-// blankInvisible puts blanks in the place of characters that only look like some, as web pages
-// and word processors have them. Columns stay.
+// blankInvisible replaces the Unicode spaces and invisible characters that come from web pages and
+// word processors with blanks. It writes one blank for each byte, so that columns do not change.
 func blankInvisible(line string) string {
 	for i, c := range line {
 		if c >= 0x80 && (unicode.IsSpace(c) || unicode.Is(unicode.Cf, c)) {
@@ -104,7 +104,8 @@ func blankInvisible(line string) string {
 	return line
 }
 
-// isPen reports whether pen reads the text as its own. Some of its words begin sections of haproxy.
+// isPen reports whether the text is a valid configuration of pen. isHaproxy alone cannot tell, since
+// both languages have `listen` and `defaults`.
 func (s *source) isPen() bool {
 	statements, err := config.ParseReader(s.name, strings.NewReader(strings.Join(s.lines, "\n")))
 	return err == nil && len(statements) > 0

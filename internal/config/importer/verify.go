@@ -11,8 +11,8 @@ import (
 	"pen/internal/config"
 )
 
-// verify leaves out the lines that `pen --check` would refuse in their context, and reports each.
-// What only the operator can add, the peers or a first listener, has been reported before.
+// verify leaves out the lines that `pen --check` would refuse in their context, and reports each. It
+// ignores the lack of peers or of a listener, which has been reported already.
 func (w *writer) verify() {
 	for before := -1; before != len(w.draft); {
 		before = len(w.draft)
@@ -29,8 +29,8 @@ func (w *writer) verify() {
 	w.commentOutIdle()
 }
 
-// commentOutIdle turns the lines that could not act into comments. They are the rest of a service whose
-// listener was left out, and the operator needs them when that is mended.
+// commentOutIdle turns the lines that have no effect into comments. They remain of a service whose
+// listener was left out, and the operator needs them after fixing that.
 func (w *writer) commentOutIdle() {
 	for changed := true; changed; {
 		changed = false
@@ -52,10 +52,11 @@ func isError(f config.Finding) bool { return f.Severity == config.SeverityError 
 
 type serviceLine struct{ service, text string }
 
-// anyService has the lines that stand before the first `service`.
+// anyService is the service of a serviceLine that stands before the first `service` line, and so may
+// belong to any.
 const anyService = "*"
 
-// findings has what a check has said about each line.
+// findings maps a line of the new file to the text of the check's finding about it.
 type findings map[serviceLine]string
 
 func (f findings) about(e entry) string {

@@ -2,7 +2,7 @@ package importer
 
 import "slices"
 
-// noWeight is the weight of a server about which nobody has said one: it counts as 1.
+// noWeight is the weight of a server for which the source gives none. It counts as 1.
 const noWeight = -1
 
 // differ reports whether servers have different weights.
@@ -11,7 +11,8 @@ func differ(servers []*server) bool {
 	return slices.ContainsFunc(servers, func(v *server) bool { return weight(v) != weight(servers[0]) })
 }
 
-// weigh gives each server a weight, or none any: where all are alike the file needs no numbers.
+// weigh gives every server a weight if on is set. Otherwise it removes all weights, and drains the
+// servers that had weight 0.
 func weigh(servers []*server, on bool) {
 	for _, v := range servers {
 		switch {

@@ -10,12 +10,13 @@ import (
 	"pen/state"
 )
 
-// writer puts a setup into a file of pen. What pen would refuse is a note, and is left out.
+// writer writes a setup as a configuration of pen. A line that pen would refuse is left out, and gets
+// a note.
 type writer struct {
 	draft outline
 	notes *Notes
 
-	dir     string // of the file; empty: scripts stand in comments
+	dir     string // the new file's directory; empty: scripts are written as comments
 	scripts []File
 }
 
@@ -53,7 +54,7 @@ func (w *writer) setup(s *setup) {
 	w.notifyServers(s.services)
 }
 
-// unique is the name, with a number behind it if it is taken.
+// unique returns the name, with a number appended if it is taken, and adds the result to taken.
 func unique(taken map[string]bool, name string) string {
 	free := name
 	for i := 2; taken[free]; i++ {

@@ -13,7 +13,8 @@ import (
 
 const keyFile = "cluster.key"
 
-// cluster writes the words of a cluster. Nodes that nothing names are left to the operator.
+// cluster writes the cluster's lines. If the files and --peers do not name all nodes, `peers` is
+// written as a comment for the operator to complete.
 func (w *writer) cluster(s *setup) {
 	w.add("", line{s.at, []string{"cluster", s.name}})
 	w.add("", line{s.at, []string{"cluster_key", keyFile}})
@@ -90,8 +91,8 @@ func (s *setup) ownAmong(peers []config.Peer) int {
 	return slices.IndexFunc(peers, func(p config.Peer) bool { return !p.Witness && slices.Contains(s.local, p.Addr.Addr()) })
 }
 
-// ownAmongGiven is ownAmong for --peers. If nothing shows the node, it is the first that the file
-// does not name as another.
+// ownAmongGiven is ownAmong for the nodes of --peers. If neither the file nor this machine's addresses
+// identify the node, it takes the first peer that the file does not name as another node.
 func (w *writer) ownAmongGiven(s *setup, named []config.Peer) int {
 	own := s.ownAmong(s.peers)
 	if own >= 0 || s.own != "" {
@@ -116,7 +117,8 @@ func (s *setup) peerWords(peers []config.Peer) []string {
 	return words
 }
 
-// peerPort follows an address that the operator fills in.
+// peerPort returns the `:PORT` to write after an address that the operator fills in, or "" for the
+// default port.
 func (s *setup) peerPort() string {
 	if s.portOffset == 0 {
 		return ""
@@ -124,10 +126,11 @@ func (s *setup) peerPort() string {
 	return fmt.Sprintf(":%d", config.DefaultClusterPort+s.portOffset)
 }
 
-// ownPeer stands in `peers` for the node whose file was read, if its address is not known.
+// ownPeer returns the placeholder in `peers` for the node whose file was read, if its address is not
+// known.
 func (s *setup) ownPeer() string { return fmt.Sprintf("ADDRESS%s:prio=%d", s.peerPort(), s.priority) }
 
-// openPriorities leaves the priorities to the operator.
+// openPriorities writes `preempt`, and asks the operator to add the nodes' priorities to `peers`.
 func (w *writer) openPriorities(s *setup) {
 	w.preempt(s)
 	w.notes.add(missing, s.at, "priority", fmt.Sprintf("this node's is %d: in `peers` write `:prio=N` after each node, with the priority from its own file; "+
@@ -140,11 +143,12 @@ func (w *writer) preempt(s *setup) {
 	}
 }
 
-// defaultPriority is keepalived's.
+// defaultPriority is the priority of a vrrp_instance that names none.
 const defaultPriority = 100
 
-// peers writes all nodes. A file has the priority of its own node alone, which gives the whole order
-// only for the MASTER of a pair.
+// peers writes the `peers` line with priorities; own is the index of the node whose file was read, or
+// -1. That file has only its own node's priority, so the order is a guess unless the node is the
+// MASTER of a pair.
 func (w *writer) peers(s *setup, peers []config.Peer, own int) {
 	if holders := slices.DeleteFunc(slices.Clone(peers), func(p config.Peer) bool { return p.Witness }); len(holders) > 2 {
 		w.notes.add(needless, s.at, "peers", fmt.Sprintf("pen holds the addresses only while a majority of the voters is up, "+
