@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -27,6 +28,9 @@ type linkSocket struct {
 	ended chan struct{}
 }
 
+// maxNeighbourFrame is how many bytes of a frame are read.
+const maxNeighbourFrame = 512
+
 // frameFunc receives a frame, which it must not retain.
 type frameFunc func(link string, frame []byte, arrived time.Time)
 
@@ -39,25 +43,21 @@ func openLinkSocket(l link, four, six bool, onFrame frameFunc) (*linkSocket, err
 		etherType uint16
 		filter    []bpf.Instruction
 	}{
-		{four, unix.ETH_P_ARP, nil},
+		{four, unix.ETH_P_ARP, []bpf.Instruction{bpf.RetConstant{Val: maxNeighbourFrame}}},
 		{six, unix.ETH_P_IPV6, neigh.DiscoveryFilter},
 	} {
 		if !kind.wanted {
 			continue
 		}
-		config := &packet.Config{}
-		if kind.filter != nil {
-			raw, err := bpf.Assemble(kind.filter)
-			if err != nil {
-				panic("our own filter: " + err.Error())
-			}
-			config.Filter = raw
+		program, err := bpf.Assemble(append(rejectOtherSegments(l.Index), kind.filter...))
+		if err != nil {
+			panic("our own filter: " + err.Error())
 		}
 		c, err := packet.Listen(
 			&net.Interface{Index: l.Index, Name: l.Name, HardwareAddr: l.MAC},
 			packet.Raw,
 			int(kind.etherType),
-			config,
+			&packet.Config{Filter: program},
 		)
 		if err != nil {
 			s.close()
@@ -74,8 +74,21 @@ func openLinkSocket(l link, four, six bool, onFrame frameFunc) (*linkSocket, err
 	return s, nil
 }
 
+// rejectOtherSegments returns the head of a filter for the interface with that index. A socket on a
+// trunk also gets the frames of the trunk's other VLANs, without their tags. Such a frame has the index
+// of its VLAN's interface or, if this machine has none, the type PACKET_OTHERHOST.
+func rejectOtherSegments(index int) []bpf.Instruction {
+	return []bpf.Instruction{
+		bpf.LoadExtension{Num: bpf.ExtInterfaceIndex},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(index), SkipTrue: 2},
+		bpf.LoadExtension{Num: bpf.ExtType},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.PACKET_OTHERHOST, SkipTrue: 1},
+		bpf.RetConstant{Val: 0},
+	}
+}
+
 func (l *linkSocket) listen(raw syscall.RawConn, name string, onFrame frameFunc) {
-	b, oob := make([]byte, 512), make([]byte, 256)
+	b, oob := make([]byte, maxNeighbourFrame), make([]byte, 256)
 	for {
 		n, arrived, err := receive(raw, b, oob)
 		if err == nil {
@@ -178,8 +191,8 @@ func ageOf(oob []byte, now time.Time) time.Duration {
 }
 
 // openSockets keeps a linkSocket open on each interface of the virtual addresses, where possible, and
-// reopens it if the interface was replaced or the families of its addresses have changed. With
-// Config.NoARP it does nothing.
+// reopens it if the interface was replaced or the families of its addresses have changed. If an
+// interface has a new MAC, it restarts the announcements. With Config.NoARP it does nothing.
 func (v *VIP) openSockets(links []link) {
 	if v.cfg.NoARP {
 		return
@@ -202,6 +215,9 @@ func (v *VIP) openSockets(links []link) {
 		s := v.sockets[t.Link]
 		four, six := v.families(t.Link)
 		if s != nil && i >= 0 && s.link.Index == links[i].Index && s.serves(four, six) {
+			if !bytes.Equal(s.link.MAC, links[i].MAC) {
+				v.Announce()
+			}
 			s.link = links[i]
 			continue
 		}

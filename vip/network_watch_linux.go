@@ -237,12 +237,15 @@ func (n *NetworkWatch) open() {
 	for _, t := range n.set.Load().targets {
 		i := slices.IndexFunc(n.links, func(l link) bool { return l.Name == t.Link })
 		s := n.sockets[t.Link]
-		if s != nil && (i < 0 || s.link.Index != n.links[i].Index) {
+		if s != nil && i >= 0 && s.link.Index == n.links[i].Index {
+			s.link = n.links[i] // replies to probes from a former MAC would not arrive
+			continue
+		}
+		if s != nil {
 			s.close()
 			delete(n.sockets, t.Link)
-			s = nil
 		}
-		if s != nil || i < 0 {
+		if i < 0 {
 			continue
 		}
 		// Listen for both IPv4 and IPv6: the gateway's family may differ from the virtual address's.
