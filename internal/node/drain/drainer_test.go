@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -51,6 +52,9 @@ type node struct {
 	id cluster.ID
 
 	// Guarded by the world's mu:
+	mac       net.HardwareAddr            // of its endpoint
+	noMAC     error                       // of Endpoints
+	nextHops  map[string]net.HardwareAddr // to which it forwards, by node
 	sockets   []vip.Socket
 	listTime  time.Duration // that Sockets takes
 	conns     int           // as the proxy counts them
@@ -74,6 +78,7 @@ func newWorldWith(t testing.TB, heartbeat time.Duration) *world {
 	w := &world{}
 	for i := range byte(3) {
 		n := &node{w: w, id: cluster.ID{i + 1}, forwarded: map[string]map[inet.Flow]bool{}, sockets: []vip.Socket{listener(80)}}
+		n.nextHops = map[string]net.HardwareAddr{}
 		n.Drainer = New(Config{
 			Self: n.id, Kernel: n, Traffic: n, Table: n, Report: n, Call: n.call, Role: n.role, Log: slog.New(slog.DiscardHandler),
 			Leader:  func() cluster.ID { return locked(w, func() cluster.ID { return w.holder.id }) },
@@ -159,8 +164,19 @@ func (n *node) Sockets() ([]vip.Socket, error) {
 	return sockets, nil
 }
 
-func (n *node) Forward(to string, _ []vip.Endpoint, add, remove []inet.Flow) error {
+func (n *node) Endpoints() (all []vip.Endpoint, err error) {
 	n.w.do(func() {
+		all = []vip.Endpoint{{MAC: n.mac}}
+		err = n.noMAC
+	})
+	return all, err
+}
+
+func (n *node) Forward(to string, endpoints []vip.Endpoint, add, remove []inet.Flow) error {
+	n.w.do(func() {
+		for _, e := range endpoints {
+			n.nextHops[to] = e.MAC
+		}
 		if n.forwarded[to] == nil {
 			n.forwarded[to] = map[inet.Flow]bool{}
 		}
@@ -189,7 +205,6 @@ func (n *node) SetMode(m proxy.Mode)                             { n.w.do(func()
 func (n *node) RelayUntil(end time.Time)                         { n.w.do(func() { n.relays = end }) }
 func (*node) Confirm(context.Context, cluster.ID) error          { return nil }
 func (*node) Allowed() (packets, answers bool)                   { return true, true }
-func (*node) Endpoints() ([]vip.Endpoint, error)                 { return []vip.Endpoint{{}}, nil }
 func (*node) CanForwardTo(context.Context, []vip.Endpoint) error { return nil }
 func (*node) BeginMove()                                         {}
 func (*node) EndMove()                                           {}
@@ -315,6 +330,31 @@ func TestTermThatBeginsWhileTheMoveIsPassedOn(t *testing.T) {
 		}
 		if got := slices.Concat(c.forwardsTo(a), c.forwardsTo(b)); !slices.Equal(got, []uint16{1, 2}) {
 			t.Errorf("%v is forwarded, want the connections of both nodes", got)
+		}
+	})
+}
+
+func TestForwardingFollowsTheDrainingNodesMAC(t *testing.T) {
+	draining(t, func(t *testing.T, w *world, a, b, _ *node) {
+		want := net.HardwareAddr{2, 0, 0, 0, 0, 7}
+		for _, step := range []struct {
+			name string
+			mac  net.HardwareAddr
+			err  error
+		}{
+			{"the MAC changes", want, nil},
+			{"the endpoints cannot be read", nil, errors.New("no virtual address has an interface")},
+		} {
+			w.do(func() {
+				a.mac = step.mac
+				a.noMAC = step.err
+			})
+			time.Sleep(2 * refreshEvery)
+			ports := b.forwardsTo(a)
+			got := locked(w, func() net.HardwareAddr { return b.nextHops[a.id.String()] })
+			if !slices.Equal(got, want) || len(ports) != 1 {
+				t.Errorf("%s: %d connections are forwarded to %q, want 1 to %q", step.name, len(ports), got, want)
+			}
 		}
 	})
 }

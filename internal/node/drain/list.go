@@ -22,11 +22,7 @@ type list struct {
 
 // open starts the table, unless it is open.
 func (l *list) open() error {
-	endpoints, err := l.Kernel.Endpoints()
-	if err != nil {
-		return err
-	}
-	b, err := json.Marshal(endpoints)
+	endpoints, err := l.encodedEndpoints()
 	if err != nil {
 		return err
 	}
@@ -35,8 +31,17 @@ func (l *list) open() error {
 		l.Table.Open()
 		l.Traffic.BeginMove()
 	}
-	l.Table.Put(keyEndpoints, b)
+	l.Table.Put(keyEndpoints, endpoints)
 	return nil
+}
+
+// encodedEndpoints returns the current value for keyEndpoints.
+func (l *list) encodedEndpoints() ([]byte, error) {
+	endpoints, err := l.Kernel.Endpoints()
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(endpoints)
 }
 
 // close withdraws the table, if it is open.
@@ -69,6 +74,11 @@ func (l *list) refresh() (left int, err error) {
 	}
 	for _, f := range l.Traffic.Flows() {
 		flows[f] = true
+	}
+	// An interface's MAC can change during a drain. An error leaves the last endpoints in the table,
+	// since they may well still work.
+	if endpoints, err := l.encodedEndpoints(); err == nil {
+		l.Table.Put(keyEndpoints, endpoints)
 	}
 	full := !l.Table.Put(keyUsage, l.Traffic.Usage())
 	for f := range flows {
