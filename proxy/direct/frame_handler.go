@@ -89,7 +89,9 @@ func (f *frameHandler) reply(rt *routeTable, k *packet, b []byte) (action, []byt
 
 // forward rewrites the frame's MACs so that it goes to a server.
 func (f *frameHandler) forward(rt *routeTable, frame []byte, k *packet, packets bool, now time.Time) action {
-	if mac(frame[:6]) != rt.mac {
+	// The socket's filter has rejected frames for other machines. The destination need not be rt.mac,
+	// because a balance-alb bond also receives at the MACs of its other members.
+	if frame[0]&1 != 0 {
 		return drop // broadcast or multicast: not from a client
 	}
 	v, reported := f.selectServer(rt, k, packets, now)

@@ -108,7 +108,7 @@ func TestFramesAreSentOn(t *testing.T) {
 	w.want("another port", port81, "")
 	w.want("every port", datagram1, toServerB+datagram1[len(toServerB):])
 	w.want("what follows the first piece", datagram2, toServerB+datagram2[len(toServerB):])
-	w.want("for another machine's MAC", "0200000000ff"+synToVIP[12:], "")
+	w.want("to a group", "01005e000001"+synToVIP[12:], "")
 	w.want("to everybody", "ffffffffffff"+synToVIP[12:], "")
 	w.want("from the server that would get it", "020000000001 02000000000b"+synToVIP[len(toServerB):], "")
 	c := w.web.counters()
@@ -118,6 +118,13 @@ func TestFramesAreSentOn(t *testing.T) {
 	if got := w.judge.totals.read(); got.Looped != 1 {
 		t.Errorf("counted %+v", got)
 	}
+}
+
+// The socket's filter passes a frame only if the kernel takes it to be for this machine.
+func TestFramesForAnotherMemberOfABondAreSentOn(t *testing.T) {
+	w := newWorld(t)
+	w.reach()
+	w.want("for the member's MAC", "0200000000ff"+synToVIP[12:], toServerB+synToVIP[len(toServerB):])
 }
 
 func TestPiecesWithoutTheirFirst(t *testing.T) {
