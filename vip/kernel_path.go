@@ -19,7 +19,7 @@ type InterfaceReport struct {
 	// ForeignIngress means that the interface has an ingress qdisc, which takes the place of the
 	// clsact qdisc.
 	ForeignIngress bool
-	// LRO means that the network card merges packets in a way that cannot be undone for forwarding
-	// them.
-	LRO bool
+	// LRO names the network cards that merge packets in a way that cannot be undone for forwarding
+	// them. A card is the interface itself or, as with a bond or a VLAN, one below it.
+	LRO []string
 }

@@ -140,13 +140,13 @@ func TestFiltersAreRepaired(t *testing.T) {
 		before := a.until("known", attached).Repaired
 		a.run("tc", strings.Fields(how)...)
 		a.until("repaired after "+how, func(s State) bool { return s.Repaired > before && attached(s) })
-		eventually(t, "filters after "+how, func() bool { return slices.Equal(a.inspect(vips...), whole) })
+		eventually(t, "filters after "+how, func() bool { return cmp.Equal(a.inspect(vips...), whole) })
 	}
 
 	t.Log("an interface is replaced")
 	must(t, a.nl.LinkDel(a.link("eth1")))
 	a.plugSecond(11)
-	eventually(t, "filters on the new interface", func() bool { return slices.Equal(a.inspect(vips...), whole) })
+	eventually(t, "filters on the new interface", func() bool { return cmp.Equal(a.inspect(vips...), whole) })
 
 	t.Log("an interface loses its address")
 	a.ask(line{Do: "addresses", Vips: vips[:2]})

@@ -6,7 +6,6 @@ import (
 	"hash/fnv"
 	"slices"
 	"strings"
-	"unsafe"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -164,6 +163,10 @@ func InspectKernelPath(cfg Config) ([]InterfaceReport, error) {
 	if err != nil {
 		return nil, err
 	}
+	stack, err := dumpParsed(netlink.LinkList)
+	if err != nil {
+		return nil, fmt.Errorf("list interfaces: %w", err)
+	}
 	targets, _ := resolveWithoutARP(cfg.Addresses, links, have) // Check reports the missing interfaces
 	isOurs := func(f netlink.Filter) bool {
 		bpf, ok := f.(*netlink.BpfFilter)
@@ -176,7 +179,7 @@ func InspectKernelPath(cfg Config) ([]InterfaceReport, error) {
 			Name:           on.name,
 			Attached:       kind == clsact,
 			ForeignIngress: kind != "" && kind != clsact,
-			LRO:            hasLRO(on.name),
+			LRO:            cardsWithLRO(on.index, stack),
 		}
 		for _, hook := range hooksOf(on.index) {
 			all, err := hook.list()
@@ -188,23 +191,4 @@ func InspectKernelPath(cfg Config) ([]InterfaceReport, error) {
 		reports = append(reports, r)
 	}
 	return reports, nil
-}
-
-// hasLRO reports whether large receive offload is on; false if that cannot be read.
-func hasLRO(name string) bool {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return false
-	}
-	defer unix.Close(fd)
-	const flagLRO = 1 << 15 // ETH_FLAG_LRO
-	value := &struct{ command, flags uint32 }{command: unix.ETHTOOL_GFLAGS}
-	request := struct { // struct ifreq
-		name [unix.IFNAMSIZ]byte
-		data unsafe.Pointer
-		_    [24]byte
-	}{data: unsafe.Pointer(value)}
-	copy(request.name[:unix.IFNAMSIZ-1], name)
-	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request)))
-	return errno == 0 && value.flags&flagLRO != 0
 }

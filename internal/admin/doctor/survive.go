@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 
 	"pen/internal/admin/facts"
 	"pen/internal/config"
@@ -37,18 +38,24 @@ func cannotSurvive(m *machine) (all []facts.Problem, err error) {
 	if !promotes {
 		return all, nil
 	}
+	links, err := vip.InspectKernelPath(m.vipConfig())
+	return append(all, kernelPathFindings(m.local, m.kernelPathErr, links)...), err
+}
+
+// vipConfig returns what package vip needs to inspect this node's addresses.
+func (m *machine) vipConfig() vip.Config {
 	cfg := vip.Config{Name: m.local.Cluster}
 	for _, v := range m.local.VIPs {
 		cfg.Addresses = append(cfg.Addresses, vip.Address(v))
 	}
-	links, err := vip.InspectKernelPath(cfg)
-	return append(all, kernelPathFindings(m.local, m.kernelPathErr, links)...), err
+	return cfg
 }
 
 // kernelPathFindings judges the kernel path. unavailable is why the process has none, if it knows.
 func kernelPathFindings(l *config.Local, unavailable string, links []vip.InterfaceReport) (all []facts.Problem) {
 	const noSurvival = "TCP connections neither outlive this node nor can move to it"
 	explained := false
+	var merging []string
 	for _, link := range links {
 		if link.ForeignIngress {
 			explained = true
@@ -57,12 +64,14 @@ func kernelPathFindings(l *config.Local, unavailable string, links []vip.Interfa
 				Fix: fmt.Sprintf("tc qdisc del dev %s ingress, and let that program use clsact", link.Name),
 			})
 		}
-		if link.LRO {
-			all = append(all, facts.Problem{
-				Text: "large receive offload is on for " + link.Name, Why: "merged packets cannot be forwarded, so promoted connections may stall",
-				Fix: fmt.Sprintf("ethtool -K %s lro off, and in the network configuration", link.Name),
-			})
-		}
+		merging = append(merging, link.LRO...)
+	}
+	slices.Sort(merging)
+	for _, card := range slices.Compact(merging) { // several VLANs can share a card
+		all = append(all, facts.Problem{
+			Text: "large receive offload is on for " + card, Why: "merged packets cannot be forwarded, so promoted connections may stall",
+			Fix: fmt.Sprintf("ethtool -K %s lro off, and in the network configuration", card),
+		})
 	}
 	if unavailable != "" && !explained {
 		all = append(all, facts.Problem{
