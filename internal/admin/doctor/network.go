@@ -135,8 +135,8 @@ func noRoute(m *machine) ([]facts.Problem, error) {
 	if err != nil || len(vips) == 0 || !vips[0].Prefix.Addr().Is4() {
 		return nil, err
 	}
-	routes, err := m.routes()
-	if err != nil || len(routes) > 0 {
+	found, err := m.hasRouteBeyondSubnets()
+	if err != nil || found {
 		return nil, err
 	}
 	return []facts.Problem{{
@@ -145,6 +145,19 @@ func noRoute(m *machine) ([]facts.Problem, error) {
 		Why:    fmt.Sprintf("clients behind a router get no answer from %s", vips[0].Prefix.Addr()),
 		Fix:    fmt.Sprintf("ip route add default via ROUTER dev %s, and in the network configuration", vips[0].link.Name),
 	}}, nil
+}
+
+// hasRouteBeyondSubnets reports whether the main table has an IPv4 route that leads beyond the local
+// subnets, or another table, such as that of a VRF, has a default route.
+func (m *machine) hasRouteBeyondSubnets() (bool, error) {
+	routes, err := m.routes()
+	if err != nil {
+		return false, err
+	}
+	if len(routes) > 0 {
+		return true, nil
+	}
+	return m.hasDefaultRoute(false)
 }
 
 // ipv6IsOff finds IPv6 addresses in the settings although IPv6 is disabled.
