@@ -14,6 +14,17 @@ type Gateway struct {
 	None  bool         // ask no gateway; this node always counts as connected
 }
 
+// ParseGateway returns the Gateway for a valid value of the keyword `gateway`. Empty means auto.
+func ParseGateway(value string) Gateway {
+	g := Gateway{None: value == "none"}
+	for word := range strings.FieldsSeq(value) {
+		if addr, err := netip.ParseAddr(word); err == nil { // not auto or none
+			g.Addrs = append(g.Addrs, addr)
+		}
+	}
+	return g
+}
+
 // String returns g as the value of the keyword `gateway`.
 func (g Gateway) String() string {
 	switch {

@@ -34,6 +34,22 @@ func CheckGateway(cfg Config, g Gateway) error {
 	return err
 }
 
+// GatewayLinks returns the name of the interface on which each gateway of g is asked; none with
+// Gateway.None. If `gateway auto` finds no router, that is the interface on which neighbours are asked.
+// It sends no packets.
+func GatewayLinks(cfg Config, g Gateway) ([]string, error) {
+	links, have, err := readKernel()
+	if err != nil {
+		return nil, err
+	}
+	targets, _ := resolve(cfg.Addresses, links, have) // Check reports the missing interfaces
+	routes, _, err := readRoutes()
+	if err != nil {
+		return nil, err
+	}
+	return gatewayLinks(g, newAddressSet(cfg.Addresses, targets), links, have, routes), nil
+}
+
 // askGateway sends a request to the gateway if one is due. An ARP request goes by unicast to the MAC
 // that replied, and by broadcast at first and after a loss. It returns when to call it again at the
 // latest.

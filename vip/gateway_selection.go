@@ -45,6 +45,26 @@ func linkOfGateway(named netip.Addr, set *addressSet, links []link, have []kerne
 	return on, nil
 }
 
+// gatewayLinks is GatewayLinks for the given state of the kernel.
+func gatewayLinks(g Gateway, set *addressSet, links []link, have []kernelAddr, routes []route) (names []string) {
+	if g.None || len(set.targets) == 0 {
+		return nil
+	}
+	if len(g.Addrs) == 0 {
+		on, _, err := defaultGateway(set.targets, links, routes)
+		if err != nil {
+			return []string{set.targets[0].Link}
+		}
+		return []string{on.Name}
+	}
+	for _, named := range g.Addrs {
+		if on, err := linkOfGateway(named, set, links, have); err == nil {
+			names = append(names, on.Name)
+		}
+	}
+	return names
+}
+
 // defaultGateway returns the router and the link of the default route with the lowest metric, among
 // those whose link has a virtual address of the router's family.
 func defaultGateway(targets []target, links []link, routes []route) (on link, addr netip.Addr, err error) {

@@ -33,6 +33,9 @@ func Check(cfg Config) error {
 // CheckGateway returns nil: no gateway is used on this system.
 func CheckGateway(Config, Gateway) error { return nil }
 
+// GatewayLinks returns errors.ErrUnsupported.
+func GatewayLinks(Config, Gateway) ([]string, error) { return nil, errors.ErrUnsupported }
+
 // New returns what Check returns.
 func New(cfg Config) (*VIP, error) { return nil, Check(cfg) }
 

@@ -225,17 +225,6 @@ func (m *member) answerQuery(ctx context.Context, what string, d *daemon) ([]byt
 	return d.commands.AnswerNode(ctx, what)
 }
 
-// gatewayOf returns the gateway that fallback probes.
-func gatewayOf(l *config.Local) vip.Gateway {
-	g := vip.Gateway{None: l.Gateway == "none"}
-	for word := range strings.FieldsSeq(l.Gateway) {
-		if addr, err := netip.ParseAddr(word); err == nil { // not auto or none
-			g.Addrs = append(g.Addrs, addr)
-		}
-	}
-	return g
-}
-
 // gatewaySince returns proxy.Options.GatewaySince, from the probes of fallback. A neighbour that
 // stands in for the gateway does not count: it may be a guest of the same host.
 func gatewaySince(a holder.Announcer) func() time.Time {

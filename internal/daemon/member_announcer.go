@@ -38,7 +38,7 @@ func (m *member) inKernel(l *config.Local) (holder.Announcer, error) {
 	case c.NoARP:
 		return holder.Routed(c)
 	}
-	return holder.ARP(c, gatewayOf(l), m.self.Addr.Addr())
+	return holder.ARP(c, vip.ParseGateway(l.Gateway), m.self.Addr.Addr())
 }
 
 // addressState returns the state of the addresses in the kernel. With `announce exec` they are held

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"strings"
@@ -15,12 +16,19 @@ func TestAPairWithTwoNetworksGetsANote(t *testing.T) {
 		outside = "peers 10.0.0.1 10.0.0.2\n"
 		vip     = "vip 10.0.0.10/24\n"
 		server  = "listen 80\nserver a 10.0.1.21:80\n"
+		both    = "vip 10.0.1.10/24\n" + vip + "listen 80\nserver a 10.0.0.21:80\n"
 		note    = "keeps 10.0.0.10 on eth0: the pair does not fail over"
 	)
 	linkTo := func(a netip.Addr) string { return [...]string{"eth0", "eth1", "eth2"}[a.As4()[2]] }
 	for _, c := range []struct{ name, file, want string }{
 		{"peers and servers inside", inside + vip + server, note},
 		{"an address on each side", inside + "vip 10.0.1.10/24\n" + vip + server, note},
+		{"an address on each side, servers outside", inside + both, "loses the other node and its address there, but " + note},
+		{"the same with peers outside", outside + both, ""},
+		{"the same with the gateway inside", inside + "gateway 10.0.1.254\n" + both, ""},
+		{"the same with a gateway on each side", inside + "gateway 10.0.1.254 10.0.0.254\n" + both, note},
+		{"the same without a gateway", inside + "gateway none\n" + both, note},
+		{"peers outside, the gateway inside", outside + "gateway 10.0.1.254\n" + both, "keeps 10.0.1.10 on eth1"},
 		{"another link is tracked", inside + vip + "track link eth0\n" + server, "use `track link eth1`, but never track a direct cable"},
 		{"the link does not release", inside + vip + "track link eth1\ntrack_all_down serve\n" + server, "with `track_all_down release`"},
 		{"the link is tracked", inside + vip + "track link eth1\n" + server, ""},
@@ -42,7 +50,13 @@ func TestAPairWithTwoNetworksGetsANote(t *testing.T) {
 		for _, v := range m.local.VIPs {
 			vips = append(vips, heldAddress{v, link{Interface: &net.Interface{Name: linkTo(v.Prefix.Addr())}}})
 		}
-		got := m.twoNetworksNote(vips, m.local.Peers[1].Addr.Addr(), linkTo)
+		var gatewayLinks []string
+		for word := range strings.FieldsSeq(cmp.Or(m.local.Gateway, "10.0.0.254")) {
+			if gateway, err := netip.ParseAddr(word); err == nil {
+				gatewayLinks = append(gatewayLinks, linkTo(gateway))
+			}
+		}
+		got := m.twoNetworksNote(vips, m.local.Peers[1].Addr.Addr(), gatewayLinks, linkTo)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
