@@ -56,6 +56,33 @@ func TestPairsHolderStaysWhenOnlyTheClustersPortIsCut(t *testing.T) {
 	}
 }
 
+// The standby sends but receives nothing, as with a broken fibre. It probes twice, and then finds that
+// its gateway is silent. A holder that yielded would go on hearing it, and nobody would hold the
+// addresses.
+func TestPairsHolderStaysBesideADeafStandby(t *testing.T) {
+	rig.Long(t, rig.WatchesClients)
+	s, w := watchedPair(t, 3)
+	holder := s.holder(t)
+	standby := s.others(holder)[0]
+	from := time.Now()
+	must(t, s.CutFrom(lab.Side{Nodes: []*lab.Node{holder}, Clients: true}, one(standby)))
+	s.awaitStatus(t, holder, fallbackPatience, "HOLDER(fallback)")
+	s.awaitStatus(t, standby, fallbackPatience, "no answer of the gateway")
+	time.Sleep(fallbackLimit / 2) // nothing may come of the standby's probes
+	must(t, w.Round())
+	r := w.Report(from, time.Now())
+	must(t, r.Err)
+	if got, want := r.Owners, []string{holder.Name}; !slices.Equal(got, want) {
+		t.Errorf("%v answered for the address, want %v", got, want)
+	}
+	if got := s.holder(t); got != holder {
+		t.Errorf("clients are answered through %s, want %s", got.Name, holder.Name)
+	}
+	if strings.Contains(s.Pen(holder).Log(), yieldsToProbes) {
+		t.Error("the holder has yielded to a standby that cannot take over")
+	}
+}
+
 func TestPairsHolderYieldsInAOneWayCut(t *testing.T) {
 	rig.Long(t, rig.WatchesClients)
 	for name, c := range map[string]struct {
