@@ -176,7 +176,7 @@ parity: ## plain TCP, UDP and clusters beside haproxy, nginx and keepalived: SEE
 
 neighbours: peers ## beside real firewalls, network managers and other programs, with the slow rows (root)
 	[ -d /opt/pen-neighbours ] || { apt-get update -qq && test/neighbours/unpack /opt/pen-neighbours; }
-	go test -vet=off -count=1 -v -parallel 4 ./test/neighbours -unpacked /opt/pen-neighbours
+	go test -vet=off -count=1 -timeout 1h -v -parallel 4 ./test/neighbours -unpacked /opt/pen-neighbours
 
 .PHONY: properties e2e guest release
 properties: ## the property tests, with twenty times as many new cases as usual
