@@ -157,7 +157,7 @@ func TestHTTPLogOfUnusualExchanges(t *testing.T) {
 		{"no length", scripted("/", "HTTP/1.0 200 OK||until the end", ""), []string{"default server=true PUT h/ 200 server_closed 0/13"}},
 		{"cut off", scripted("/", "HTTP/1.0 200 OK|Content-Length: 9||half", ""), []string{"default server=true PUT h/ 200 server_closed 0/4"}},
 		{
-			"an upgrade", "GET /ws HTTP/1.1\r\nHost: h\r\nUpgrade: websocket\r\nX-Reply: HTTP/1.1 101 Go||frames\r\n\r\n",
+			"an upgrade", "GET /ws HTTP/1.1\r\nHost: h\r\nUpgrade: websocket\r\nX-Reply: HTTP/1.1 101 Go|Upgrade: websocket||frames\r\n\r\n",
 			[]string{"default server=true GET h/ws 101 answered 0/0"},
 		},
 		{"malformed after a good one", scripted("/", ok, "") + "GET / HTTP/1.1\r\nno colon\r\n\r\n", []string{

@@ -181,8 +181,13 @@ func (l *loop) closeIdle(s *serverConn) {
 // repeats only some requests, and only once; a client does so only on a connection that it has used
 // before. gRPC calls may use an idle connection, since a gRPC server names the calls that it has
 // missed.
+//
+// A request that may open a tunnel never uses an idle connection, where the late surplus of an earlier
+// response could pass for the server's consent.
 func (h *httpState) needsNewConn() bool {
-	return h.repeated || (!h.restarted && !h.CanRepeat() && (h.stream == nil || !h.stream.IsGRPC()))
+	return h.repeated ||
+		h.Request().MaySwitch() ||
+		(!h.restarted && !h.CanRepeat() && (h.stream == nil || !h.stream.IsGRPC()))
 }
 
 // takeIdle takes a connection from the pool, if the request may use one.

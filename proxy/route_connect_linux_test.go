@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"pen/state"
@@ -25,14 +26,13 @@ func TestConnectLeadsPastNoRouteThatRefuses(t *testing.T) {
 		response string
 		tunnel   bool
 	}{
-		"path":                          {byPath, sized, false},
-		"client_acl":                    {byList, sized, false},
-		"respond":                       {byStatus, sized, false},
-		"maintenance":                   {[]state.Op{setIn("staff", state.OptMaintenance, state.Text("on"))}, sized, false},
-		"chunked":                       {byPath, chunked, false},
-		"no content":                    {byPath, empty, false},
-		"a forward proxy":               {byPath, ofProxy, true},
-		"a faulty proxy, and no routes": {[]state.Op{state.SetRoute{Pattern: "*/secret"}}, sized, true},
+		"path":            {byPath, sized, false},
+		"client_acl":      {byList, sized, false},
+		"respond":         {byStatus, sized, false},
+		"maintenance":     {[]state.Op{setIn("staff", state.OptMaintenance, state.Text("on"))}, sized, false},
+		"chunked":         {byPath, chunked, false},
+		"no content":      {byPath, empty, false},
+		"a forward proxy": {byPath, ofProxy, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := answersConnect(t, c.response)
@@ -61,6 +61,47 @@ func TestConnectLeadsPastBodyMaxOnlyToAProxy(t *testing.T) {
 	}
 }
 
+func TestOnlyAProxyGetsTheClientsOwnHeadersAfterConnect(t *testing.T) {
+	const forged = "GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 192.0.2.1\r\n\r\n"
+	for response, want := range map[string]string{
+		"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n": "127.0.0.1",
+		"HTTP/1.1 200 OK\r\n\r\n":                      "192.0.2.1",
+	} {
+		s := newWeb(t, Options{}, answersConnect(t, response))
+		if got := sendAndReadAll(t, s, connectRequest+forged); !strings.HasSuffix(got, "after CONNECT for "+want) {
+			t.Errorf("got %q, want a request for %s", got, want)
+		}
+	}
+}
+
+// An idle connection may still get the body that a faulty server sends after its response to HEAD.
+func TestATunnelBeginsOnANewServerConnection(t *testing.T) {
+	for _, first := range []string{"GET", "HEAD"} {
+		for _, reuse := range []bool{false, true} {
+			var connections atomic.Int32
+			s := newWeb(t, Options{Loops: 1}, startServer(t, loopback, func(c duplex) {
+				connections.Add(1)
+				mirror(c)
+			}))
+			s.set(state.OptHTTPReuse, state.Bool(reuse))
+			c := s.dial()
+			in := bufio.NewReader(c)
+			io.WriteString(c, first+" / HTTP/1.1\r\nHost: a\r\n\r\n"+connectRequest+"in the tunnel")
+			c.CloseWrite()
+			if got, err := io.ReadAll(in); !strings.HasSuffix(string(got), "200 OK\r\n\r\nin the tunnel") {
+				t.Errorf("after %s, http_reuse %t: got %q, %v, want a tunnel", first, reuse, got, err)
+			}
+			want := int32(2)
+			if first == "GET" && !reuse {
+				want = 1 // the client keeps its connection, which an NTLM login needs
+			}
+			if got := connections.Load(); got != want {
+				t.Errorf("after %s, http_reuse %t: got %d server connections, want %d", first, reuse, got, want)
+			}
+		}
+	}
+}
+
 // The server may be a faulty proxy, whose connection now leads wherever the client has asked.
 func TestAConnectionIsNotSharedAfterAnAcceptedConnect(t *testing.T) {
 	s := newWeb(t, Options{Loops: 1}, answersConnect(t, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
@@ -85,6 +126,9 @@ func answersConnect(t *testing.T, response string) string {
 			io.WriteString(c, response)
 			history = " after CONNECT"
 			r, err = http.ReadRequest(in)
+		}
+		if err == nil && history != "" {
+			history += " for " + r.Header.Get("X-Forwarded-For")
 		}
 		if err == nil {
 			io.WriteString(c, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nserved "+r.URL.Path+history)

@@ -22,7 +22,7 @@ func TestAskToClose(t *testing.T) {
 		"only the last of a pipeline":  {get + get, empty + empty, empty + closing},
 		"not while a request is sent":  {"POST / HTTP/1.1|Content-Length: 9||half", empty, ""},
 		"not in the middle of a login": {get, challenge, ""},
-		"not an upgrade":               {"GET / HTTP/1.1|Connection: Upgrade|Upgrade: websocket||", "HTTP/1.1 101 Yes||frames", ""},
+		"not an upgrade":               {"GET / HTTP/1.1|Connection: Upgrade|Upgrade: websocket||", "HTTP/1.1 101 Yes|Upgrade: websocket||frames", ""},
 		"not a tunnel":                 {"CONNECT a:1 HTTP/1.1||", "HTTP/1.1 200 OK||bytes", ""},
 		"not another protocol":         {get, "SSH-2.0-OpenSSH||", ""},
 	} {

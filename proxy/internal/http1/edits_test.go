@@ -31,8 +31,6 @@ func (sameEdits) Identify(netip.Addr, []byte) (netip.Addr, bool) { return netip.
 
 func (r sameEdits) Route([]byte) (Edits, bool) { return Edits(r), true }
 
-func (sameEdits) JudgesEachRequest() bool { return false }
-
 func (sameEdits) AdmitsBody(int64) bool { return true }
 
 func editing(e Edits, size int) *driver {

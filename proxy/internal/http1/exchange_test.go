@@ -111,7 +111,9 @@ const (
 	badLine  = "bad\r\n\r\n"
 	okEnd    = "Content-Length: 2\r\n\r\nhi"
 	answer   = okLine + okEnd
-	switched = "HTTP/1.1 101 \r\n\r\n"
+	switched = "HTTP/1.1 101 \r\nUpgrade: websocket\r\n\r\n"
+	aHead    = "HEAD / HTTP/1.1\r\n\r\n"
+	connect  = "CONNECT a:1 HTTP/1.1\r\n\r\n"
 )
 
 // A conversation alternates between an event and the state after it. An event is bytes of the server
@@ -125,6 +127,13 @@ var conversations = map[string]struct {
 	"upgrade":           {false, []string{upgrade + aGet, "Wait 1 repeat", switched, "Tunnel 1"}},
 	"upgrade declined":  {false, []string{upgrade + aGet, "Wait 1 repeat", answer, "Relay 2"}},
 	"101 without offer": {false, []string{aGet, "Relay 1 repeat", switched, "Relay 1", badLine, "Disconnect 1"}},
+	"101 without name":  {false, []string{upgrade, "Wait 1 repeat", "HTTP/1.1 101 \r\n\r\n", "Relay 1", badLine, "Disconnect 1"}},
+	"101 to HTTP/2":     {false, []string{upgrade, "Wait 1 repeat", "HTTP/1.1 101 \r\nUpgrade: h2c\r\n\r\n", "Relay 1"}},
+	"tunnel":            {false, []string{connect + aGet, "Wait 1", okLine + "\r\n", "Tunnel 1"}},
+	"CONNECT, a page":   {false, []string{connect + aGet, "Wait 1", answer, "Relay 2", answer, "Relay 2", other, "Release 2"}},
+	"upgrade after GET": {false, []string{aGet + upgrade, "Wait 2", answer + switched, "Tunnel 2"}},
+	"HEAD, upgrade":     {false, []string{aHead + upgrade, "Wait 1", okLine + "\r\n", "Release 1 reusable", "Restart", "Wait 2 repeat", switched, "Tunnel 2"}},
+	"HEAD with a body":  {false, []string{aHead + aGet + connect, "Wait 2", okLine + "\r\n" + answer + okLine + "\r\n", "Wait 2"}},
 	"reroute":           {false, []string{aGet + other + aGet, "Wait 1", answer, "Release 1 reusable", "Restart", "Relay 3"}},
 	"borrow":            {true, []string{aGet + aGet, "Wait 1 borrows repeat", answer, "Release 1 borrows reusable", "Restart", "Wait 2 borrows repeat"}},
 	"borrow for a body": {true, []string{upload, "Relay 1 borrows", answer, "Relay 1 borrows", "0\r\n\r\n", "Release 1 borrows reusable"}},

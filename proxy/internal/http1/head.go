@@ -90,7 +90,7 @@ type Request struct {
 func (r Request) BodySize() int64 { return r.length }
 
 // MaySwitch reports whether the answer may turn the connection to another protocol.
-func (r *Request) MaySwitch() bool { return r.Upgrade || r.method == connectMethod }
+func (r Request) MaySwitch() bool { return r.Upgrade || r.method == connectMethod }
 
 // methodKind classifies methods by how their responses are framed.
 type methodKind uint8
