@@ -154,7 +154,10 @@ func TestDNSFlowKeepsItsQueriesInAHotUpgrade(t *testing.T) {
 	s, server := newDNS(t, loopback)
 	c, query := s.call(), dnsMessage(1, "www")
 	from := server.gets(c, query)
-	flows, sockets := s.Pause()
+	flows, sockets, err := s.Pause()
+	if err != nil {
+		t.Fatal(err)
+	}
 	fd, _ := sock.Dup(sock.FD(sockets[0]))
 	s.engine.onAllLoops(func(l *loop) { l.conns.all(l.close) })
 	if err := s.AdoptFlows(flows, []int{int(fd)}); err != nil {

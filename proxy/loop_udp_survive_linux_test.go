@@ -212,7 +212,10 @@ func TestAdoptedFlowsKeepTheirPROXYHeader(t *testing.T) {
 	const header = "\r\n\r\n\x00\r\nQUIT\n\x21\x12\x00\x0c\xc0\x00\x02\x07\xc0\x00\x02\x01\x30\x39\x00\x35"
 	c := s.call()
 	c.ask(header+"hello", "ok")
-	flows, sockets := s.Pause()
+	flows, sockets, err := s.Pause()
+	if err != nil {
+		t.Fatal(err)
+	}
 	dup, err := unix.Dup(sockets[0])
 	must(t, err)
 	s.CloseConnection("", 0)

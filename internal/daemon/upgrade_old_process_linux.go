@@ -130,8 +130,10 @@ func (d *daemon) handOver(ctx context.Context, conn *hotupgrade.Conn) (s *succes
 // yieldListeners stops accepting and tells the new process to begin. If that fails, this one
 // resumes; clients have waited in the backlog meanwhile.
 func (d *daemon) yieldListeners(s *successor) error {
-	flows, sockets := d.proxy.Pause()
-	err := d.sendFigures(s)
+	flows, sockets, err := d.proxy.Pause()
+	if err == nil {
+		err = d.sendFigures(s)
+	}
 	for len(flows) > 0 && err == nil {
 		n := min(len(flows), flowsAtOnce)
 		var b []byte
