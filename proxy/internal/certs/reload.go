@@ -20,7 +20,7 @@ const checkEvery = time.Second
 type watchedCert struct {
 	sources sources
 	loaded  atomic.Pointer[loadedCert]
-	removed atomic.Bool // the certificate file in ssl_sni_path is gone or inaccessible
+	removed atomic.Bool // the certificate file in ssl_sni_path is gone
 
 	mu        sync.Mutex // held while the certificate's files are checked for changes; guards the fields below
 	checked   time.Time

@@ -369,6 +369,35 @@ func TestFilesOfAName(t *testing.T) {
 	}
 }
 
+func TestOnlyADeletionEndsTheCertificateOfAName(t *testing.T) {
+	s := newServer(t)
+	dir := filepath.Join(s.dir, "names")
+	os.Mkdir(dir, 0o700)
+	leaf := s.root.Issue("own.example.com")
+	certtest.WriteFile(t, dir, "own.example.com.crt", leaf.PEM())
+	certtest.WriteFile(t, dir, "own.example.com.key", leaf.KeyPEM())
+	s.text(state.OptTLSSNIPath, dir)
+	cfg := s.client()
+	cfg.ServerName = "own.example.com"
+	expect := func(when string, want bool) {
+		t.Helper()
+		s.Reload()
+		if _, err := s.try(cfg); (err == nil) != want {
+			t.Errorf("%s: got %v, want the name's certificate: %t", when, err, want)
+		}
+	}
+	expect("at first", true)
+
+	// Unlike a closed directory, a link to itself is inaccessible even for root.
+	os.Rename(dir, dir+".away")
+	os.Symlink(dir, dir)
+	expect("while the directory is inaccessible", true)
+
+	os.Remove(dir)
+	os.Mkdir(dir, 0o700)
+	expect("without the file", false)
+}
+
 func TestFilesAreReadAgain(t *testing.T) {
 	s := newServer(t)
 	s.text(state.OptTLSOCSP, certtest.WriteFile(t, s.dir, "ocsp", certtest.OCSPResponse(t, "first")))

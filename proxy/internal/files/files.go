@@ -50,6 +50,7 @@ func Error(name string, err error) error {
 type Stamp struct {
 	name    string
 	size    int64 // negative: the file was missing or inaccessible
+	missing bool
 	changed time.Time
 	mode    fs.FileMode
 	file    fs.FileInfo // detects a replaced file with the same size and modification time; may be nil
@@ -62,15 +63,17 @@ func Stamps(files ...string) (all []Stamp) {
 		if state.IsStored(name) {
 			st.size = 0
 		} else if info, err := os.Stat(name); err == nil {
-			st = Stamp{name, info.Size(), info.ModTime(), info.Mode(), info}
+			st = Stamp{name: name, size: info.Size(), changed: info.ModTime(), mode: info.Mode(), file: info}
+		} else {
+			st.missing = errors.Is(err, fs.ErrNotExist)
 		}
 		all = append(all, st)
 	}
 	return all
 }
 
-// Missing reports whether the file could not be examined, usually because it did not exist.
-func (s Stamp) Missing() bool { return s.size < 0 }
+// Missing reports whether the file did not exist. A file that could not be examined is not missing.
+func (s Stamp) Missing() bool { return s.missing }
 
 // Same reports whether two lists of stamps are equal, so that no file appears to have changed.
 func Same(a, b []Stamp) bool {
