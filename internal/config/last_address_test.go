@@ -61,3 +61,16 @@ func TestCheckNamesTheWaysRoundAStoppedServer(t *testing.T) {
 		}
 	}
 }
+
+// A reload may apply its file on top of the command line, which can have the `resolve`.
+func TestResolveCountsFromTheStateBelowTheStatements(t *testing.T) {
+	noLookup := func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.New("no such host") }
+	for below, want := range map[string]bool{"resolve 10\n": true, "": false} {
+		view := plan(t, read(t, below+"server a www1:1\n")).View
+		p := Planner{Resolve: noLookup, Now: noon, View: view, InForce: view, Rebuild: true}
+		_, err := p.Plan(t.Context(), read(t, "server a www1:1 max 5\n"))
+		if got := err == nil; got != want {
+			t.Errorf("%q: got %v, want the file accepted: %t", below, err, want)
+		}
+	}
+}
