@@ -114,13 +114,13 @@ func TestANewMACIsAnnounced(t *testing.T) {
 	cl := l.listen()
 	a.start("10.9.0.100/24", "fd00:9::100/64")
 	a.holdLong(1, held)
-	eventually(t, "a burst that is old enough to be restarted", func() bool {
+	eventually(t, "the first burst is almost over", func() bool {
 		first := cl.claims(a, vip4, true)
-		return len(first) > 0 && time.Since(first[0].At) > minBurstInterval
+		return len(first) > 0 && time.Since(first[0].At) > burstOffsets[len(burstOffsets)-2]
 	})
 	a.changeMAC()
-	// Without a new burst, only five more would come within the test's patience.
+	// Without a new burst, only two more would come within the test's patience.
 	for _, addr := range []netip.Addr{vip4, vip6} {
-		eventually(t, "a burst from the new MAC", func() bool { return len(cl.claims(a, addr, true)) >= 6 })
+		eventually(t, "a burst from the new MAC", func() bool { return len(cl.claims(a, addr, true)) >= 3 })
 	}
 }
