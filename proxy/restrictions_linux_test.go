@@ -73,6 +73,17 @@ func (s *httpRig) wantAnew(target, status string, header ...string) {
 	s.want(target+" "+s.do("GET", target, nil, header...)[:3], target+" "+status)
 }
 
+// wantRawStatus checks the status that a new client gets for a method and a target, sent as they are.
+func (s *testProxy) wantRawStatus(request string, want int) {
+	s.t.Helper()
+	c := s.dial()
+	defer c.Close()
+	io.WriteString(c, request+" HTTP/1.1\r\nHost: a.test\r\n\r\n")
+	if got := headStatus(s.t, bufio.NewReader(c), ""); got != want {
+		s.t.Errorf("%s: got status %d, want %d", request, got, want)
+	}
+}
+
 func (s *httpRig) wantUntouched(all ...*rigSite) {
 	s.t.Helper()
 	for _, v := range all {
@@ -262,6 +273,66 @@ func TestAuthJudgesEveryRequestOfAConnection(t *testing.T) {
 		}
 		conn.Close()
 	}
+}
+
+func TestAChangeOfSettingsKeepsTheRateOfAPathWithSeveralLines(t *testing.T) {
+	s := newAuthRig(t)
+	s.addEntry("office", true, "127.0.0.1")
+	s.restrict("",
+		state.Restriction{Path: "/login", Kind: state.RestrictACL, Value: "office"},
+		state.Restriction{Path: "/login", Kind: state.RestrictRate, Value: "1/86400"})
+	s.wantAnew("/login", "200")
+	s.restrict("", state.Restriction{Path: "/other"})
+	s.wantAnew("/login", "429")
+}
+
+func TestARequestMustBeWithinEveryRateThatCoversIt(t *testing.T) {
+	s := newAuthRig(t)
+	s.route("*/login", "app", s.sites[0].address)
+	s.restrict("",
+		state.Restriction{Path: "/login", Kind: state.RestrictRate, Value: "1/86400"},
+		state.Restriction{Path: "/login/form", Kind: state.RestrictRate, Value: "100/86400"})
+	s.own() // the next request changes the server, and so is routed twice
+	s.wantStatuses("", "/login/form", "200 429")
+}
+
+func TestTheAccessListOfAPathRefusesAClientWithoutAnAddress(t *testing.T) {
+	s := newWeb(t, Options{}, webServer(t, func(http.ResponseWriter, *http.Request) {})...)
+	s.listen(filepath.Join(t.TempDir(), "socket"))
+	s.addEntry("office", true, "127.0.0.1")
+	s.restrict("", state.Restriction{Path: "/admin", Kind: state.RestrictACL, Value: "office"})
+	s.restrict("", state.Restriction{Kind: state.RestrictRate, Value: "100/1"})
+	s.wantRawStatus("GET /", http.StatusOK)
+	s.wantRawStatus("GET /admin", http.StatusForbidden)
+}
+
+// The server behind such a route may serve more than challenges.
+func TestARouteForChallengesOpensOnlyChallenges(t *testing.T) {
+	const challenge = "/.well-known/acme-challenge/"
+	s := newAuthRig(t)
+	s.askPasswords("", "")
+	s.route("*"+challenge, "certbot", s.sites[0].address)
+	s.wantRawStatus("GET "+challenge+"other", http.StatusOK)
+	s.wantRawStatus("GET "+challenge+"other/page.php", http.StatusUnauthorized)
+	s.wantRawStatus("GET "+challenge+"other?page=admin", http.StatusUnauthorized)
+	s.wantRawStatus("DELETE "+challenge+"other", http.StatusUnauthorized)
+}
+
+// A redirect's target may be a secret, such as a link with a token.
+func TestAPasswordProtectsARedirect(t *testing.T) {
+	s := newAuthRig(t)
+	s.askPasswords("", "")
+	s.textIn("", state.OptRedirectTo, "to https://b.test/secret")
+	s.wantAnew("/", "401")
+	s.wantAnew("/", "302", basicAuth("ann:secret")...)
+}
+
+// The gateway would judge the path before the "#", and the server might read on.
+func TestAGatewayIsNotAskedAboutAPathWithAFragment(t *testing.T) {
+	s := newAuthRig(t)
+	s.askSite("/ok")
+	s.wantRawStatus("GET /a", http.StatusOK)
+	s.wantRawStatus("GET /a#b", http.StatusBadRequest)
 }
 
 func TestAQueryEndsWithItsRequest(t *testing.T) {
