@@ -25,7 +25,7 @@ var (
 func (f *frontend) refusalResponse(entry *frontend, why Cause) ownResponse {
 	r := ownResponse{Response: serversBusy, service: f, cause: why}
 	switch page := cmp.Or(f.errorPage.Load(), entry.errorPage.Load()); {
-	case why == ClientDenied, why == NoAbuseServer, why == Banned:
+	case why.forbids():
 		r.Response = forbidden
 	case why == ClientConnMax, why == ClientRate:
 		r.Response = overLimit
@@ -35,6 +35,20 @@ func (f *frontend) refusalResponse(entry *frontend, why Cause) ownResponse {
 		r.Response = serversAway
 	}
 	return r
+}
+
+// forbids reports whether an access list or a ban has refused the client.
+func (why Cause) forbids() bool { return why == ClientDenied || why == NoAbuseServer || why == Banned }
+
+// wantsUnavailable reports whether the operator has asked for status 503 when the entry f has no server.
+func (f *frontend) wantsUnavailable() bool {
+	settings := httpSettings(f.settings.Load())
+	return (settings != nil && settings.Errors) || f.errorPage.Load() != nil
+}
+
+// wantsBadGateway reports whether the operator has asked for status 502 when a server sends no response.
+func (f *frontend) wantsBadGateway() bool {
+	return f.settings.Load().HTTP.Errors || f.errorPage502.Load() != nil
 }
 
 // httpSettings returns the HTTP settings, or nil if the service does not parse HTTP.

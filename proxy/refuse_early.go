@@ -7,7 +7,7 @@ import "net/netip"
 // pen is not refused just because f's own servers are down. The clients of a trusted peer are judged at
 // each request instead.
 func (f *frontend) refusesAtAccept(client netip.Addr) (Cause, bool) {
-	if f.trusts(client) || ((f.dispatches() || f.errorPage.Load() != nil) && !f.backend.DeniedByACL(client)) {
+	if f.trusts(client) || ((f.dispatches() || f.wantsUnavailable()) && !f.backend.DeniedByACL(client)) {
 		return causeUnset, false
 	}
 	if why, refused := f.backend.RefusesEarly(client); refused {

@@ -12,12 +12,18 @@ import (
 //
 // A released edition never changes: better settings are a new edition.
 
+// The names of the editions.
+const (
+	edition2027       = "2027"
+	editionWithErrors = "2027.1" // edition2027, and http_errors
+)
+
 // Edition is the line with which a new file begins.
-const Edition = "edition 2027"
+const Edition = "edition " + editionWithErrors
 
 var editionKeyword = Keyword{
 	Name: "edition", Kind: KindRead, Contexts: InFile, NotOriginal: true,
-	Args: []Arg{{Name: "YEAR", Type: TypeEnum, Among: []string{"2027"}}},
+	Args: []Arg{{Name: "YEAR", Type: TypeEnum, Among: []string{edition2027, editionWithErrors}}},
 	Help: "use the recommended defaults, and refuse access and TLS lines that have no effect",
 }
 
@@ -31,14 +37,24 @@ var rulesAgainstForgery = []state.HeaderRule{
 
 func (s *Statement) isEdition() bool { return s.Keyword.Name == "edition" }
 
-// editionOf returns the first `edition` line, or nil.
-func editionOf(statements []Statement) *Statement {
+// isEditionWithErrors reports whether s selects an edition that implies http_errors.
+func (s *Statement) isEditionWithErrors() bool {
+	return s.isEdition() && s.Args[0].Text == editionWithErrors
+}
+
+// editionOf returns the `edition` line that counts: the main file's first, or else the first of an
+// included file. It returns nil if there is none.
+func editionOf(statements []Statement) (included *Statement) {
 	for i := range statements {
-		if statements[i].isEdition() {
-			return &statements[i]
+		switch s := &statements[i]; {
+		case !s.isEdition():
+		case !s.included:
+			return s
+		case included == nil:
+			included = s
 		}
 	}
-	return nil
+	return included
 }
 
 // HasEdition reports whether the file at path has an edition, as far as it can be read.
@@ -52,6 +68,17 @@ func HasEdition(path string) bool {
 func FirstNewForm(statements []Statement) *Statement {
 	for i := range statements {
 		if s := &statements[i]; s.isEdition() || s.newForm {
+			return s
+		}
+	}
+	return nil
+}
+
+// FirstHTTPErrors returns the first statement that names http_errors or an edition with it, or nil.
+// Versions before 1.9.0 cannot read such a line, even where it changes no setting.
+func FirstHTTPErrors(statements []Statement) *Statement {
+	for i := range statements {
+		if s := &statements[i]; s.isEditionWithErrors() || s.Keyword.Name == state.OptHTTPErrors.String() {
 			return s
 		}
 	}
@@ -81,6 +108,19 @@ func (c *checks) includedEdition(statements []Statement) {
 	}
 }
 
+// otherEditions warns of the first `edition` line that differs from the one that counts.
+func (c *checks) otherEditions(statements []Statement) {
+	counts := editionOf(statements)
+	for i := range statements {
+		if s := &statements[i]; s.isEdition() && s.Args[0].Text != counts.Args[0].Text {
+			at := position{word: s.Keyword.Name}
+			c.positions[at] = s.Pos
+			c.warnf(at, "edition %s is ignored, because %v has edition %s: use one edition in all files", s.Args[0].Text, counts.Pos, counts.Args[0].Text)
+			return
+		}
+	}
+}
+
 // applyEdition adds to a plan what the edition of its statements implies.
 func (p *Plan) applyEdition(from Planner, statements []Statement) Errors {
 	edition := editionOf(statements)
@@ -89,7 +129,7 @@ func (p *Plan) applyEdition(from Planner, statements []Statement) Errors {
 	}
 	p.Implied = from.Implied
 	if !from.Rebuild {
-		p.Implied = p.impliedOps(from, statements)
+		p.Implied = p.impliedOps(from, edition, statements)
 	}
 	view, err := p.View.Preview(state.Command{Time: state.At(from.Now), Ops: p.Implied})
 	if err != nil {
@@ -101,15 +141,15 @@ func (p *Plan) applyEdition(from Planner, statements []Statement) Errors {
 
 // impliedOps returns the settings of the edition that no statement overrides. In a file that is
 // included while pen runs, the edition covers only the services that the file creates.
-func (p *Plan) impliedOps(from Planner, statements []Statement) (ops []state.Op) {
-	imply := func(service string, o state.Option, n int) {
+func (p *Plan) impliedOps(from Planner, edition *Statement, statements []Statement) (ops []state.Op) {
+	imply := func(service string, o state.Option, value state.Value) {
 		if !p.Mentioned.subjects[subjectOf(service, o.String())] {
-			ops = append(ops, state.Set{Service: service, Option: o, Value: state.Int(n)})
+			ops = append(ops, state.Set{Service: service, Option: o, Value: value})
 		}
 	}
 	// Without virtual addresses, no other node serves while this node drains.
 	if len(p.Local.VIPs) > 0 && !from.Running {
-		imply("", state.OptDrainTimeout, 30)
+		imply("", state.OptDrainTimeout, state.Int(30))
 	}
 	ruled := ruledHeaders(statements)
 	for _, s := range p.View.Services {
@@ -117,18 +157,24 @@ func (p *Plan) impliedOps(from Planner, statements []Statement) (ops []state.Op)
 			continue
 		}
 		if s.HasServers() && !Direct(s) {
-			imply(s.Name, state.OptTracking, 3600)
+			imply(s.Name, state.OptTracking, state.Int(3600))
 			if s.Protocol == state.TCP && s.OnDown != state.OnDownKeep && !AsksForPrimary(s.Health) {
-				imply(s.Name, state.OptOnDownAfter, 30)
+				imply(s.Name, state.OptOnDownAfter, state.Int(30))
 			}
+		}
+		if s.Listen.Text == "" || !s.HTTP.Heads || !connects(s) {
+			continue
+		}
+		if edition.isEditionWithErrors() {
+			imply(s.Name, state.OptHTTPErrors, state.Bool(true))
 		}
 		// The header rules are only for services that replace the forwarding headers. Other values of
 		// http_forwarded pass on what a proxy in front sends.
-		if s.Listen.Text == "" || !s.HTTP.Heads || !connects(s) || !s.HTTP.Forwarded.Replaces() {
+		if !s.HTTP.Forwarded.Replaces() {
 			continue
 		}
 		if s.HTTP.ClientFrom.Header != "" {
-			imply(s.Name, state.OptForwarded, int(state.ForwardedTrusted))
+			imply(s.Name, state.OptForwarded, state.Int(int(state.ForwardedTrusted)))
 		}
 		for _, rule := range rulesAgainstForgery {
 			if !slices.Contains(ruled[s.Name], rule.Header()) {

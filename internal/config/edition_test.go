@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -39,7 +40,57 @@ func TestWhatTheEditionStandsFor(t *testing.T) {
 		settings := func(text string) string {
 			return ops(state.Ops(plan(t, read(t, strings.ReplaceAll(text, "; ", "\n"))).View))
 		}
-		equal(t, text, settings(Edition+"; "+text), settings(text+implied))
+		equal(t, text, settings("edition 2027; "+text), settings(text+implied))
+	}
+}
+
+func TestTheNewerEditionAddsHTTPErrorsToListeners(t *testing.T) {
+	const tcp = "listen 80; server a 10.0.0.1:80; "
+	settings := func(text string) string {
+		return ops(state.Ops(plan(t, read(t, strings.ReplaceAll(text, "; ", "\n"))).View))
+	}
+	for text, added := range map[string]string{
+		tcp:                                   "",
+		tcp + "http; ":                        "http_errors",
+		tcp + "http; http_forwarded append; ": "http_errors",
+		tcp + "http; no http_errors; ":        "",
+		tcp + "http; protocol udp; ":          "",
+		"defaults; no http_errors; service a; http; " + tcp:                   "",
+		"listen 80; http; route * a; service a; http; server a 10.0.0.1:80; ": "service default; http_errors",
+	} {
+		equal(t, text, settings("edition 2027.1; "+text), settings("edition 2027; "+text+added))
+	}
+}
+
+func TestTheMainFilesEditionCounts(t *testing.T) {
+	put(t, map[string]string{"old.conf": "edition 2027\n", "new.conf": "edition 2027.1\n"})
+	const site = "; listen 80; http; server a 10.0.0.1:80"
+	for text, want := range map[string]struct {
+		errors  bool
+		warning string
+	}{
+		"edition 2027.1; include old.conf": {true, "old.conf:1:1: warning: edition 2027 is ignored"},
+		"include old.conf; edition 2027.1": {true, "old.conf:1:1: warning: edition 2027 is ignored"},
+		"edition 2027; include new.conf":   {false, "new.conf:1:1: warning: edition 2027.1 is ignored"},
+		"edition 2027.1; include new.conf": {true, ""},
+	} {
+		view := plan(t, read(t, strings.ReplaceAll(text+site, "; ", "\n"))).View
+		if got := view.Services[0].HTTP.Errors; got != want.errors {
+			t.Errorf("%s: got http_errors %t, want %t", text, got, want.errors)
+		}
+		_, report := findingsOf(t, Checker{}, text+site)
+		got := fmt.Sprint(report)
+		if !report.OK() || (len(report) == 0) != (want.warning == "") || !strings.Contains(got, want.warning) {
+			t.Errorf("%s: got %s, want the warning %q", text, got, want.warning)
+		}
+	}
+}
+
+func TestFormsThatOnlyReadersOfHTTPErrorsKnow(t *testing.T) {
+	for line, want := range map[string]bool{"edition 2027.1": true, "no http_errors": true, "edition 2027": false, "no http": false} {
+		if got := FirstHTTPErrors(read(t, line+"\ntimeout 5\n")); (got != nil) != want {
+			t.Errorf("%s: got %+v, want it named: %t", line, got, want)
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import "pen/state"
 var httpKeywords = []Keyword{
 	onOff(state.OptHTTP, "parse HTTP, and add the client's address and protocol to each request"),
 	notOriginal(onOff(state.OptHTTPReuse, "choose a server for each request, and share idle server connections among all clients")),
+	notOriginal(onOff(state.OptHTTPErrors, "send 503 or 502 instead of a close if there is no server, or no response")),
 	notOriginal(onOff(state.OptHTTPLog, "add a line for each request to the access log")),
 	parsedKeyword(state.OptHTTPLogFields, true, "add wrong_password, user_agent or referrer to the lines of http_log",
 		func(text string) error { _, err := state.ParseHTTPLogFields(text); return err }, Arg{Name: "FIELD ...", Type: TypeWords}),

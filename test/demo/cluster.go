@@ -24,7 +24,7 @@ vip 10.0.0.10/24
 stored_config
 web 8080
 `
-	siteConf = `edition 2027
+	siteConf = `edition 2027.1
 listen 80
 http
 health http /health 200

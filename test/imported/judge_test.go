@@ -40,8 +40,6 @@ type difference struct {
 
 func (o outcome) refuses() bool { return o[status] == "403" || o[status] == "closed" }
 
-func (o outcome) unserved() bool { return o[status] == "503" || o[status] == "closed" }
-
 // harmlessDifferences recognise the rows of the manual's table, by their first cell. Only those that
 // the manual lists are tolerated.
 var harmlessDifferences = map[string]func(difference) bool{
@@ -54,7 +52,7 @@ var harmlessDifferences = map[string]func(difference) bool{
 	},
 	"order of servers": func(d difference) bool { return d.aspect == server },
 	"form of refusal": func(d difference) bool {
-		return d.aspect == status && (d.want.refuses() && d.got.refuses() || d.want.unserved() && d.got.unserved())
+		return d.aspect == status && d.want.refuses() && d.got.refuses()
 	},
 	"spelling of names": func(d difference) bool {
 		return d.respelled != nil && d.aspect != host && (d.got[d.aspect] == d.respelled[d.aspect] || d.got.refuses() && d.respelled.refuses())

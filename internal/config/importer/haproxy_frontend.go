@@ -155,6 +155,9 @@ func (h *haproxy) serve(to *setup, p *proxy) {
 		if p.reads {
 			s.readRequests()
 		}
+		if p.reads && (len(s.routes) > 0 || !s.answersItself()) {
+			s.say(s.at, "http_errors")
+		}
 		if to.serve(s, "bind "+l.listen, h.notes) && len(s.servers) > 0 {
 			p.asFrontend++
 			rest.back.asBackend++

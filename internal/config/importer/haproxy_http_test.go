@@ -70,6 +70,8 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 
 		{"timeout server", "timeout server 30s", []string{"response_timeout 30\n", "\nhttp\n"}},
 		{"timeout server of TCP", "mode tcp; timeout server 30s", []string{"!response_timeout"}},
+		{"statuses without a server", "", []string{"\nhttp_errors\n", "!warning"}},
+		{"no statuses for TCP", "mode tcp", []string{"!http_errors"}},
 		{"reuse", "http-reuse safe; server b 10.0.0.2:80 maxconn 9", []string{"http_reuse\n", "!warning"}},
 		{"no reuse", "http-reuse never", []string{"!\nhttp_reuse", "with `http` and `http_reuse`, each request"}},
 		{"leastconn", "balance leastconn", []string{"leastconn\n", "!weight"}},

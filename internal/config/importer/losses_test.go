@@ -83,7 +83,7 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"no requests to log", "mode tcp; log 127.0.0.1 local0; option httplog", []string{"!warning"}},
 		{"temporary redirect", "redirect scheme https code 302", []string{"warning: redirect: `redirect https` answers 301"}},
 		{"redirect without a code", "redirect scheme https", []string{"warning: redirect: `redirect https` answers 301"}},
-		{"letters behind the unit", "timeout client 15min; timeout connect 3000msec", []string{"idle_timeout 900\n", "timeout 3\n", "!error"}},
+		{"letters behind the unit", "timeout client 15min; timeout connect 3000msec", []string{"idle_timeout 900\n", "timeout 3\n", "!: error"}},
 		{"crypto policy", "bind :443 ssl crt a.pem; global; ssl-default-bind-ciphers PROFILE=SYSTEM", []string{"!ssl_ciphers", "note: PROFILE=SYSTEM"}},
 		{"old ciphers alone", "bind :443 ssl crt a.pem ciphers AES256-SHA:RC4", []string{"!ssl_ciphers", "warning: ciphers"}},
 		{"directory of certificates", "bind :443 ssl crt testdata", []string{"ssl_certificate testdata\n", "!warning"}},
