@@ -15,3 +15,12 @@ func TestAnnouncerStateIsLoggedInWords(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestAnInvalidConfigurationGivesAnErrorAndNoAnnouncer(t *testing.T) {
+	if got, err := ARP(vip.Config{}, vip.Gateway{}, netip.Addr{}); got != nil || err == nil {
+		t.Errorf("ARP: got %v and the error %v, want only an error", got, err)
+	}
+	if got, err := Routed(vip.Config{}); got != nil || err == nil {
+		t.Errorf("Routed: got %v and the error %v, want only an error", got, err)
+	}
+}

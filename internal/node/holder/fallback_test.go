@@ -29,6 +29,46 @@ type two struct {
 	forbidden bool // it says `quorum_loss hold`
 	drained   bool
 	fast      bool // `timing fast`
+
+	ineligible  bool
+	silentSince time.Time     // replaces seen.Silence, unless it is zero
+	stallFor    time.Duration // see stall
+
+	// What the Fallback has done.
+	reported      cluster.FallbackStatus
+	enabled       bool      // see SetEnabled
+	firstProbe    time.Time // when it began to probe for the address
+	grants        int       // how often it has blocked the votes
+	keepalives    int
+	announcements int
+	diskReads     int
+}
+
+func newPair(w *world) *two {
+	return &two{
+		world: w,
+		seen:  cluster.PeerEvidence{Pair: true, Path: "gossip", KeepsToHoldTime: true},
+		net:   vip.ProbeResult{Asked: "the gateway"},
+	}
+}
+
+// locked reads or changes the fields of p. Unlike change, it causes no evaluation.
+func (p *two) locked(f func()) {
+	p.mu2.Lock()
+	defer p.mu2.Unlock()
+	f()
+}
+
+// stall has the Fallback evaluate once more, and then not at all for d, as on a busy machine.
+func (p *two) stall(d time.Duration) {
+	p.change(func() { p.stallFor = d })
+	synctest.Wait()
+}
+
+// grantCount returns how many grants have begun, however short.
+func (p *two) grantCount() (n int) {
+	p.locked(func() { n = p.grants })
+	return n
 }
 
 // flag returns a function that reports whether a field of p has that value.
@@ -43,7 +83,11 @@ func (p *two) flag(field *bool, value bool) func() bool {
 func (p *two) PeerEvidence() cluster.PeerEvidence {
 	p.mu2.Lock()
 	defer p.mu2.Unlock()
-	return p.seen
+	seen := p.seen
+	if !p.silentSince.IsZero() {
+		seen.Silence = time.Since(p.silentSince)
+	}
+	return seen
 }
 
 func (p *two) SetActive(on bool) bool {
@@ -51,6 +95,9 @@ func (p *two) SetActive(on bool) bool {
 	defer p.mu2.Unlock()
 	if on && p.no {
 		return false
+	}
+	if on {
+		p.grants++
 	}
 	p.shut = on
 	return true
@@ -62,10 +109,10 @@ func (p *two) closed() bool {
 	return p.shut
 }
 
-func (*two) SetStatus(cluster.FallbackStatus) {}
-func (*two) SetEnabled(bool)                  {}
-func (*two) SendAlive()                       {}
-func (*two) Leader() (string, uint64)         { return "", 7 }
+func (p *two) SetStatus(s cluster.FallbackStatus) { p.locked(func() { p.reported = s }) }
+func (p *two) SetEnabled(on bool)                 { p.locked(func() { p.enabled = on }) }
+func (p *two) SendAlive()                         { p.locked(func() { p.keepalives++ }) }
+func (*two) Leader() (string, uint64)             { return "", 7 }
 
 func (p *two) Timeout(bool) time.Duration {
 	if p.flag(&p.fast, true)() {
@@ -76,8 +123,14 @@ func (p *two) Timeout(bool) time.Duration {
 
 func (p *two) SetTasks(e vip.ProbeTasks) {
 	p.mu2.Lock()
-	defer p.mu2.Unlock()
 	p.effort = e
+	if e.Probe > 0 && p.firstProbe.IsZero() {
+		p.firstProbe = time.Now()
+	}
+	stall := p.stallFor
+	p.stallFor = 0
+	p.mu2.Unlock()
+	time.Sleep(stall) // SetTasks is the last step of an evaluation
 }
 
 func (p *two) probing() bool {
@@ -109,32 +162,42 @@ func (p *two) status(f *Fallback) (on bool, d cluster.Decision, count uint64) {
 	return p.roles.Role().Fallback, d, count
 }
 
-// alongside runs a holder with fallback in a bubble until the test has done.
-func alongside(t *testing.T, test func(p *two, f *Fallback)) {
+// withoutHolder runs a Fallback in a bubble until the test has done. The test sets the state of the
+// addresses itself.
+func withoutHolder(t *testing.T, test func(p *two, f *Fallback)) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &two{world: newWorld(), seen: cluster.PeerEvidence{Pair: true, Path: "gossip", KeepsToHoldTime: true}, net: vip.ProbeResult{Asked: "the gateway"}}
-		p.world.state.Connected = true
-		log := slog.New(slog.DiscardHandler)
-		f := NewFallback(p, p, p, log)
+		p := newPair(newWorld())
+		f := NewFallback(p, p, p, slog.New(slog.DiscardHandler))
 		f.State, f.AnnounceDelay = kernel{p.world}.State, kernel{}.Delays().Announce
-		f.Eligible = func() bool { return true }
+		f.Eligible = p.flag(&p.ineligible, false)
 		f.Configured, f.Forbidden = p.flag(&p.unlisted, false), p.flag(&p.forbidden, true)
 		f.Drained = p.flag(&p.drained, true)
-		f.Announce, f.UseDiskState = func() {}, func() {}
+		f.Announce = func() { p.locked(func() { p.announcements++ }) }
+		f.UseDiskState = func() { p.locked(func() { p.diskReads++ }) }
 		f.OnEvent = p.roles.Handle
-		h := &Holder{
-			Leases: f, Address: kernel{p.world}, Traffic: p.world, Log: log, HeartbeatTimeout: func() time.Duration { return beat },
-			Eligible: f.Eligible, Superseded: func(cluster.Suspension) bool { return false }, OnChange: func() {},
-			NewLeader: p.led, SuccessorHolds: p.led, SuccessorTakes: p.led,
-			OnEvent: p.became, Continues: f.Follows, Resigning: func() bool { return false },
-		}
 		ctx, cancel := context.WithCancel(t.Context())
-		var all sync.WaitGroup
-		all.Go(func() { f.Run(ctx) })
-		all.Go(func() { h.Run(ctx) })
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		running.Go(func() { f.Run(ctx) })
 		test(p, f)
-		cancel()
-		all.Wait()
+	})
+}
+
+// alongside runs a holder with fallback in a bubble until the test has done.
+func alongside(t *testing.T, test func(p *two, f *Fallback)) {
+	withoutHolder(t, func(p *two, f *Fallback) {
+		h := p.holder()
+		h.Leases = f
+		h.Eligible = f.Eligible
+		h.Continues = f.Follows
+		h.Superseded = func(cluster.Suspension) bool { return false }
+		ctx, cancel := context.WithCancel(context.Background())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		running.Go(func() { h.Run(ctx) })
+		test(p, f)
 	})
 }
 

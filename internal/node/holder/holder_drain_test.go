@@ -127,3 +127,60 @@ func TestStopDuringATransferWaitsForItsDrain(t *testing.T) {
 		}
 	})
 }
+
+// slowDrain needs a moment to stop serving.
+type slowDrain struct{ notedDrain }
+
+func (d slowDrain) Serve(ctx context.Context, _ func(time.Time)) {
+	wait.Sleep(ctx, time.Hour)
+	time.Sleep(ms)
+	d.note("served")
+}
+
+// A drain that went on could overwrite the new term's lease in the kernel.
+func TestAMoveBackEndsTheDrainFirstAndAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		h := w.holder()
+		h.Drain = slowDrain{notedDrain{w}}
+		play(t, w, h, func() {
+			w.holdTerm3()
+			w.set(cluster.Lease{Term: 3, Transferring: true})
+			w.lead(4)
+			time.Sleep(beat)
+			w.takeLines()
+			w.set(stands(5))
+			time.Sleep(beat / 10)
+			expect(t, w.lines(), "served", "finish, resumed true", held)
+		})
+	})
+}
+
+// The clients of a service whose servers this node does not reach must reconnect, to the successor.
+func TestUnreachedServicesAreResetOnlyAfterTheMove(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		outcome   func(*world)
+		wantReset bool
+	}{
+		{"the successor holds", func(w *world) { w.lead(4) }, true},
+		{"the lease is back", func(w *world) { w.set(stands(5)) }, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld()
+			_, o, end := runOwner(t, w, kernel{w}, func(c *Config) { c.Drain = notedDrain{w} })
+			defer end()
+			w.holdTerm3()
+			w.set(cluster.Lease{Term: 3, Transferring: true})
+			time.AfterFunc(beat/2, func() { c.outcome(w) })
+			start := time.Now()
+			o.monitor.ResetServices(t.Context(), []string{"web"})
+			if got := time.Since(start); got < beat/2 || got > beat {
+				t.Errorf("%s: it took %v, want a little more than %v", c.name, got, beat/2)
+			}
+			if got := strings.Contains(w.lines(), "reset web"); got != c.wantReset {
+				t.Errorf("%s: reset: got %t, want %t", c.name, got, c.wantReset)
+			}
+		})
+	}
+}

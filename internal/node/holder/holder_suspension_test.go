@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -188,4 +189,120 @@ func TestATransferWithoutASuccessorResetsOnlyBeforeAnExit(t *testing.T) {
 			})
 		})
 	}
+}
+
+// `notify` tells scripts to stop what only the holder may run.
+func TestATermEndsAsSoonAsAnotherNodeLeads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		play(t, w, w.holder(), func() {
+			w.holdTerm3()
+			w.set(cluster.Lease{})
+			w.lead(4)
+			time.Sleep(beat / 10)
+			expect(t, w.lines(), "want hold false answer false", "standby 3", "standby, clear true")
+		})
+	})
+}
+
+func TestAnEarlierSuspensionDoesNotAffectTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		play(t, w, w.holder(), func() {
+			w.holdTerm3()
+			w.set(cluster.Lease{})
+			time.Sleep(2 * beat)
+			w.lead(4)
+			time.Sleep(beat)
+			w.set(stands(5))
+			time.Sleep(beat)
+			w.takeLines()
+			w.set(cluster.Lease{})
+			time.Sleep(2 * beat)
+			expect(t, w.lines(), "want hold false answer false", "standby 5", "suspend, clear true")
+		})
+	})
+}
+
+// readyDrain can rejoin at once, with the result of rejoin.
+type readyDrain struct {
+	notedDrain
+	rejoin func(*world) bool
+}
+
+func (readyDrain) CanRejoin() (ever, now bool)   { return true, true }
+func (d readyDrain) Rejoin(context.Context) bool { return d.rejoin(d.world) }
+
+func TestOutcomesOfALateDrain(t *testing.T) {
+	const (
+		lost     = "want hold false answer false\ncall off\nstandby 3"
+		accepted = "want hold true answer false"
+		removed  = "want hold false answer false"
+	)
+	succeeds := func(*world) bool { return true }
+	for _, c := range []struct {
+		name   string
+		frozen time.Duration
+		rejoin func(*world) bool
+		want   []string
+	}{
+		{"it begins", 0, succeeds, []string{lost, accepted}},
+		{"it fails", 0, func(*world) bool { return false }, []string{lost, accepted, removed, "standby, clear true"}},
+		{"the lease comes back instead", 0, func(w *world) bool {
+			w.set(stands(5))
+			return false
+		}, []string{lost, accepted, removed, "standby, clear true", held}},
+		// The other nodes no longer warn of these connections.
+		{"the process was frozen for long", 2 * time.Hour, succeeds, []string{lost, "standby, clear true"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld()
+				h := w.holder()
+				h.Drain = readyDrain{notedDrain{w}, c.rejoin}
+				h.OnLease = sync.OnceFunc(func() { time.Sleep(c.frozen) })
+				play(t, w, h, func() {
+					w.holdTerm3()
+					w.set(cluster.Lease{})
+					w.lead(4)
+					time.Sleep(c.frozen + 2*beat)
+					expect(t, w.lines(), c.want...)
+				})
+			})
+		})
+	}
+}
+
+// A late drain compares the state of then with that of now, to find the connections that may stay.
+func TestASuspendedNodeRemembersTheStateOfItsLastLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		s, o, end := runOwner(t, w, kernel{w})
+		defer end()
+		wantAt, wantView := time.Now(), s.View()
+		w.holdTerm3()
+		w.set(cluster.Lease{})
+		time.Sleep(beat)
+		s.setDrained(true)
+		settle()
+		if at, view := o.LastLease(); !at.Equal(wantAt) || view != wantView {
+			t.Errorf("got %v and the view %p, want %v and %p", at, view, wantAt, wantView)
+		}
+	})
+}
+
+func TestSuspensionsAreCountedByTheirEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		_, o, end := runOwner(t, w, kernel{w})
+		defer end()
+		for _, pause := range []time.Duration{beat, 2 * beat, cluster.MaxSuspension + beat} {
+			w.holdTerm3()
+			w.set(cluster.Lease{})
+			time.Sleep(pause)
+		}
+		if got := o.Status(); got.Resumed != 2 || got.Expired != 1 {
+			t.Errorf("got %d resumed and %d expired, want 2 and 1", got.Resumed, got.Expired)
+		}
+	})
 }

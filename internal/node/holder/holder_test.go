@@ -127,6 +127,29 @@ func (w *world) takeLines() string {
 	return lines
 }
 
+// freezeKernel gives the addresses that state, whatever is desired from now on.
+func (w *world) freezeKernel(s AnnouncerState) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stuck = true
+	w.state = s
+	close(w.moved)
+	w.moved = make(chan struct{})
+}
+
+// The states of the addresses on a holder and on a standby.
+var (
+	addressesHeld  = AnnouncerState{Held: true, Answering: true, Connected: true}
+	addressesClear = AnnouncerState{Clear: true, Connected: true}
+)
+
+// desired returns what was last asked of the kernel.
+func (w *world) desired() vip.Desired {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.want
+}
+
 // kernel is the world's Announcer.
 type kernel struct{ *world }
 
@@ -179,7 +202,10 @@ func (k kernel) SetDesired(w vip.Desired) {
 	})
 }
 
-const beat = 200 * time.Millisecond
+const (
+	ms   = time.Millisecond
+	beat = 200 * ms
+)
 
 func (w *world) holder() *Holder {
 	return &Holder{

@@ -21,3 +21,15 @@ func TestASourceClearsOnlyItsOwnImpairment(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+// A text whose order varied would count as a change, and be sent to all nodes each time.
+func TestSeveralImpairmentsHaveTheWorstCauseAndASteadyText(t *testing.T) {
+	var got cluster.Impairment
+	all := NewImpairments(func(i cluster.Impairment) { got = i })
+	for _, source := range []string{SourceSurvive, SourceTrack, SourceRunAs, SourceDoctor} {
+		all.Source(source)(source)
+	}
+	if want := (cluster.Impairment{Cause: cluster.TrackFailed, Text: "doctor; run as; survive; track"}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}

@@ -3,6 +3,7 @@ package holder
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -21,19 +22,25 @@ import (
 // surroundings are the cluster and the data plane of an Owner. The lease is the world's.
 type surroundings struct {
 	*world
-	successorFails bool // see TransferBeforeExit
+	successorFails bool         // see TransferBeforeExit
+	refuseExit     func() error // replaces TransferBeforeExit, unless it is nil
 
 	// Guarded by world.mu.
 	exitTime  time.Duration // that TransferBeforeExit was given
 	unmet     [2]error      // the results of the conditions
-	capacity  cluster.Capacity
-	why       string
 	impaired  cluster.Impairment
 	published cluster.HolderStatus
 	addresses cluster.Addresses
 	members   []cluster.MemberStatus
 	expired   []string
 	roles     []string // as `notify` would get them
+
+	fitness      cluster.Fitness
+	claim        cluster.Claim
+	view         *state.View
+	releaseConns []cluster.ReleaseConn
+	nothingWorks bool     // see ServiceFaults
+	failed       []string // see FailedServices
 }
 
 func (s *surroundings) locked(f func()) {
@@ -48,7 +55,7 @@ func (s *surroundings) Status() (status cluster.NodeStatus) {
 }
 
 func (s *surroundings) SetFitness(f cluster.Fitness) {
-	s.locked(func() { s.capacity, s.why = f.Capacity, f.Text })
+	s.locked(func() { s.fitness = f })
 }
 
 func (s *surroundings) Impairment() (why cluster.Impairment) {
@@ -60,6 +67,9 @@ func (s *surroundings) Impairment() (why cluster.Impairment) {
 func (s *surroundings) TransferBeforeExit(ctx context.Context) error {
 	end, _ := ctx.Deadline()
 	s.locked(func() { s.exitTime = time.Until(end) })
+	if s.refuseExit != nil {
+		return s.refuseExit()
+	}
 	term := s.Lease().Term
 	s.set(cluster.Lease{Term: term, Transferring: true})
 	if !s.successorFails {
@@ -69,9 +79,52 @@ func (s *surroundings) TransferBeforeExit(ctx context.Context) error {
 }
 
 func (s *surroundings) ServiceFaults() (expired []string, anyWorks bool) {
-	s.locked(func() { expired = s.expired })
-	return expired, true
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.expired, !s.nothingWorks
 }
+
+func (s *surroundings) Claim() (c cluster.Claim) {
+	s.locked(func() { c = s.claim })
+	return c
+}
+
+func (s *surroundings) View() (v *state.View) {
+	s.locked(func() { v = s.view })
+	return v
+}
+
+func (s *surroundings) ReleaseConns() (conns []cluster.ReleaseConn) {
+	s.locked(func() { conns = slices.Clone(s.releaseConns) })
+	return conns
+}
+
+func (s *surroundings) FailedServices() (names []string) {
+	s.locked(func() { names = s.failed })
+	return names
+}
+
+// setDrained does what `cluster drain` and `cluster undrain` do for this node.
+func (s *surroundings) setDrained(drained bool) {
+	m := state.New()
+	m.Apply(state.Command{Ops: []state.Op{state.SetNode{Node: s.ID(), Drained: drained}}})
+	s.locked(func() { s.view = m.View() })
+}
+
+// notified returns the roles that `notify` would have been told so far.
+func (s *surroundings) notified() (roles string) {
+	s.locked(func() { roles = strings.Join(s.roles, " ") })
+	return roles
+}
+
+// ReplicationBacklog has a client for each letter of the service's name, and as many seconds.
+func (*surroundings) ReplicationBacklog(service string) (int, time.Duration) {
+	return len(service), time.Duration(len(service)) * time.Second
+}
+
+func (*surroundings) ReleaseMessage(term uint64) []byte { return fmt.Append(nil, "released ", term) }
+
+func (s *surroundings) ResetService(name string) { s.locked(func() { s.did("reset %s", name) }) }
 
 func (s *surroundings) SetAddresses(a cluster.Addresses) { s.locked(func() { s.addresses = a }) }
 
@@ -86,15 +139,11 @@ func (s *surroundings) AdoptAffinity(state.Command)            { s.locked(func()
 // The rest is a cluster of three without services, in which nothing else happens.
 
 func (*surroundings) ID() string                                            { return "pen1" }
-func (*surroundings) Leader() (string, uint64)                              { return "", 0 }
-func (*surroundings) View() *state.View                                     { return &state.View{} }
+func (*surroundings) Leader() (string, uint64)                              { return "", 7 }
 func (*surroundings) ApplyLag() uint64                                      { return 0 }
 func (*surroundings) Query(context.Context, string, string) ([]byte, error) { return nil, nil }
 func (*surroundings) ConsumeUnreplicated() state.Command                    { return state.Command{} }
-func (*surroundings) ReleaseMessage(uint64) []byte                          { return nil }
-func (*surroundings) ReleaseConns() []cluster.ReleaseConn                   { return nil }
 func (*surroundings) DiskFault() error                                      { return nil }
-func (*surroundings) Claim() cluster.Claim                                  { return cluster.Claim{Contested: true} }
 
 func (*surroundings) MoveCooldownEnd() time.Time                               { return time.Time{} }
 func (*surroundings) ToBetterHolder(context.Context, cluster.ID, string) error { return nil }
@@ -102,15 +151,12 @@ func (*surroundings) PeerEvidence() cluster.PeerEvidence                       {
 func (*surroundings) SetActive(bool) bool                                      { return false }
 func (*surroundings) SetStatus(cluster.FallbackStatus)                         {}
 func (*surroundings) SetEnabled(bool)                                          {}
-func (*surroundings) ResetService(string)                                      {}
 func (*surroundings) SendAlive()                                               {}
 func (*surroundings) Timeout(bool) time.Duration                               { return beat }
 func (*surroundings) TryServer(context.Context, string, int) error             { return nil }
 func (*surroundings) LastCheck(string, int) (passed, known bool)               { return false, false }
-func (*surroundings) FailedServices() []string                                 { return nil }
 func (*surroundings) AnyFailedSince(time.Time) bool                            { return false }
 func (*surroundings) AnyConnectStalled() bool                                  { return false }
-func (*surroundings) ReplicationBacklog(string) (int, time.Duration)           { return 0, 0 }
 
 func vips(prefixes ...string) (all []vip.Address) {
 	for _, p := range prefixes {
@@ -119,10 +165,22 @@ func vips(prefixes ...string) (all []vip.Address) {
 	return all
 }
 
+func newSurroundings(w *world) *surroundings {
+	return &surroundings{world: w, view: &state.View{}, claim: cluster.Claim{Contested: true}}
+}
+
 // runOwner runs an Owner of one address that knows the settings. end stops it, and returns the
 // result of Run.
 func runOwner(t *testing.T, w *world, a Announcer, changes ...func(*Config)) (s *surroundings, o *Owner, end func() error) {
-	s = &surroundings{world: w}
+	s, o, end = startOwner(t, w, a, changes...)
+	o.SettingsKnown()
+	settle()
+	return s, o, end
+}
+
+// startOwner is runOwner for a node that does not know the settings yet.
+func startOwner(t *testing.T, w *world, a Announcer, changes ...func(*Config)) (s *surroundings, o *Owner, end func() error) {
+	s = newSurroundings(w)
 	condition := func(i int) Condition {
 		return func() (err error) {
 			s.locked(func() { err = s.unmet[i] })
@@ -150,8 +208,6 @@ func runOwner(t *testing.T, w *world, a Announcer, changes ...func(*Config)) (s 
 	ctx, stop := context.WithCancel(t.Context())
 	result := make(chan error, 1)
 	go func() { result <- o.Run(ctx) }()
-	o.SettingsKnown()
-	settle()
 	return s, o, func() error { stop(); return <-result }
 }
 
@@ -164,8 +220,8 @@ func settle() {
 func (s *surroundings) wantCapacity(t *testing.T, want cluster.Capacity, why string) {
 	t.Helper()
 	s.locked(func() {
-		if s.capacity != want || s.why != why {
-			t.Errorf("the cluster is told %+v %q, want %+v %q", s.capacity, s.why, want, why)
+		if s.fitness.Capacity != want || s.fitness.Text != why {
+			t.Errorf("the cluster is told %+v %q, want %+v %q", s.fitness.Capacity, s.fitness.Text, want, why)
 		}
 	})
 }
@@ -308,6 +364,9 @@ func TestOwnerWithoutAddresses(t *testing.T) {
 		w.set(stands(3))
 		settle()
 		s.wantCapacity(t, cluster.Capacity{}, "no vip")
+		if got := o.Role(); got.State != Fault || got.Reason != "no vip" {
+			t.Errorf("got %+v, want the fault \"no vip\"", got)
+		}
 		if err := o.TakeOver(t.Context(), nil); !errors.Is(err, ErrNoAddresses) {
 			t.Errorf("TakeOver returned %v", err)
 		}
@@ -315,6 +374,7 @@ func TestOwnerWithoutAddresses(t *testing.T) {
 			t.Errorf("packets %t, answers %t, status %+v", packets, answers, o.Status())
 		}
 		o.Resign(t.Context())
+		s.wantCapacity(t, cluster.Capacity{}, "no vip")
 		if err := end(); err != nil || w.lines() != "" {
 			t.Errorf("Run returned %v, and it did %q", err, w.lines())
 		}
@@ -330,7 +390,6 @@ func TestOwnerAnnouncesAgainOnlyWhenAMemberIsBack(t *testing.T) {
 		alive := func(since, heard time.Duration) cluster.MemberStatus {
 			return cluster.MemberStatus{ID: cluster.ID{2}, Alive: true, AliveSince: start.Add(since), Heard: start.Add(heard)}
 		}
-		const ms = time.Millisecond
 		afterFallback := alive(5100*ms, 6200*ms)
 		afterFallback.FallbackEnded = start.Add(6000 * ms)
 		for _, step := range []struct {
@@ -360,7 +419,7 @@ func TestOwnerAnnouncesAgainOnlyWhenAMemberIsBack(t *testing.T) {
 // Going from a lease to a grant and back is a change of the role, but no takeover.
 func TestAGrantIsNoTakeover(t *testing.T) {
 	var log strings.Builder
-	s, changes := &surroundings{world: newWorld()}, 0
+	s, changes := newSurroundings(newWorld()), 0
 	o := NewOwner(Config{Cluster: Cluster{s, s, s, s}, Traffic: s, Log: slog.New(slog.NewTextHandler(&log, nil)), OnRole: func(_, _ Role) { changes++ }})
 	events := []Event{SettingsKnown, TermBegan, GrantBegan, GrantEnded, AddressesUp, GrantBegan, GrantEnded}
 	for _, e := range events {
@@ -447,4 +506,72 @@ func TestSlowerTimingGivesAnExitMoreTime(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The listeners close when Resign returns, and a service manager waits for the exit.
+func TestResignReturnsAsSoonAsTheAddressesAreGone(t *testing.T) {
+	refuse := func() error { return errors.New("no successor") }
+	for _, c := range []struct {
+		name      string
+		prepare   func(*surroundings)
+		wantAsked bool // for a transfer
+		wantDrain bool
+	}{
+		{name: "a standby", prepare: func(*surroundings) {}},
+		{name: "a holder with a successor", prepare: (*surroundings).holdTerm3, wantAsked: true, wantDrain: true},
+		{name: "a holder without a successor", prepare: func(s *surroundings) {
+			s.holdTerm3()
+			s.refuseExit = refuse
+		}, wantAsked: true},
+		{name: "another transfer begins first", prepare: func(s *surroundings) {
+			s.holdTerm3()
+			s.refuseExit = func() error {
+				s.set(cluster.Lease{Term: 3, Transferring: true})
+				time.AfterFunc(beat/10, func() { s.lead(4) })
+				return refuse()
+			}
+		}, wantAsked: true, wantDrain: true},
+		{name: "the successor of another transfer leads already", prepare: func(s *surroundings) {
+			s.holdTerm3()
+			s.set(cluster.Lease{Term: 3, Transferring: true})
+			time.Sleep(beat / 10)
+			s.set(cluster.Lease{})
+			time.AfterFunc(beat/10, func() { s.lead(4) })
+		}, wantDrain: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld()
+			s, o, end := runOwner(t, w, kernel{w}, func(c *Config) { c.Drain = awaitedDrain{notedDrain{w}} })
+			defer end()
+			c.prepare(s)
+			start := time.Now()
+			o.Resign(t.Context())
+			if took, got := time.Since(start), (kernel{w}).State(); took > beat || !got.Clear {
+				t.Errorf("%s: got %v after %v, want the addresses removed within %v", c.name, got, took, beat)
+			}
+			if got := s.exitTime > 0; got != c.wantAsked {
+				t.Errorf("%s: asks for a transfer: got %t, want %t", c.name, got, c.wantAsked)
+			}
+			beforeWait, _, _ := strings.Cut(w.lines(), "wait")
+			if got := strings.Contains(beforeWait, "drain"); got != c.wantDrain {
+				t.Errorf("%s: waits for a drain: got %t, want %t", c.name, got, c.wantDrain)
+			}
+		})
+	}
+}
+
+func TestResignDoesNotWaitForAFailedTransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		s, o, end := runOwner(t, w, kernel{w})
+		defer end()
+		s.successorFails = true
+		w.holdTerm3()
+		time.AfterFunc(beat/10, func() { w.set(stands(5)) })
+		start := time.Now()
+		o.Resign(t.Context())
+		if took, got := time.Since(start), (kernel{w}).State(); took > beat || got.Answering {
+			t.Errorf("got %v after %v, want no answers within %v", got, took, beat)
+		}
+	})
 }

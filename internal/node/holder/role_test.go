@@ -95,3 +95,33 @@ func TestOnlyGrantEndedEndsFallback(t *testing.T) {
 		}
 	}
 }
+
+// The reason is an argument of `notify`, which runs once for each change of the role.
+func TestARoleHasAReasonOnlyInFault(t *testing.T) {
+	var k RoleKeeper
+	for _, step := range []struct {
+		name   string
+		change func()
+		want   string
+	}{
+		{"ineligible without the settings", func() { k.Ineligible("no settings") }, ""},
+		{"the settings are known", func() { k.Handle(SettingsKnown, 0) }, ""},
+		{"a fault", func() { k.Ineligible("no carrier") }, "no carrier"},
+		{"another fault", func() { k.Ineligible("check down") }, "no carrier"},
+		{"a term begins", func() { k.Handle(TermBegan, 3) }, ""},
+		{"a holder with a fault", func() { k.Ineligible("check down") }, ""},
+	} {
+		step.change()
+		if got := k.Role().Reason; got != step.want {
+			t.Errorf("%s: got %q, want %q", step.name, got, step.want)
+		}
+	}
+}
+
+// The last word to `notify` must not be "holder".
+func TestAStoppingNodeDoesNotBeginToAnnounce(t *testing.T) {
+	stopping := Role{State: Standby, Stopping: true}
+	if got := stopping.Next(RoutesUp, 0, time.Now()); got != stopping {
+		t.Errorf("got %#v, want %#v", got, stopping)
+	}
+}
