@@ -41,6 +41,12 @@ bus() {
 		<allow receive_sender="*"/></policy></busconfig>' >bus.conf
 	dbus-daemon --config-file=bus.conf --fork
 }
+# Puts the bridge edge on eth0. It stands for a switch with tags or several ports, which the lab lacks.
+edge() {
+	ip link add edge up type bridge mcast_snooping 0
+	ip link set eth0 address 02:00:0a:00:07:0b master edge
+	echo 8 >/proc/sys/net/ipv4/conf/edge/arp_ignore
+}
 # Moves the machine's addresses from eth0 to the interface lan.
 move() {
 	ip addr flush dev eth0

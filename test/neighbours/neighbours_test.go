@@ -239,6 +239,9 @@ func (x *trial) stopPen() {
 	if status, ended := pen.Wait(patience); !ended || status != 0 {
 		x.t.Fatalf("after TERM: ended %v, status %d", ended, status)
 	}
+	if strings.Contains(pen.Log(), "another machine claims an address") {
+		x.t.Error("pen has reported a conflict, but no other machine on its segment has the addresses")
+	}
 	x.await("leave the machine as it was", func() error { return x.compare(kernelState) })
 	x.await("serve clients", func() error { return x.servedBy(nil) })
 }

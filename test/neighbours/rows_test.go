@@ -139,14 +139,39 @@ var rows = []row{
 		stop:  `ip link del spare`,
 	},
 	{
-		// The lab's switch knows no tags, so a bridge on the machine stands between it and the trunk.
 		name: "VLAN", slow: true, linkType: "vlan id 7",
-		setup: `ip link add edge up type bridge mcast_snooping 0; ip link set eth0 address 02:00:0a:00:07:0b master edge
-			echo 8 >/proc/sys/net/ipv4/conf/edge/arp_ignore
-			ip link add trunk up type veth peer name far; ip link set far up
+		setup: `edge; ip link add trunk up type veth peer name far; ip link set far up
 			ip link add far.7 link far up master edge type vlan id 7; ip link add lan link trunk type vlan id 7; move`,
 		steps: []string{`ip link add other link trunk up type vlan id 8`},
 		look:  firstAddress,
 		stop:  `ip link del other`,
+	},
+	{
+		// The addresses are on the untagged VLAN. Another machine announces one of them in VLAN 8, for
+		// which this machine has an interface, and in VLAN 9, for which it has none.
+		name: "trunk", slow: true, linkType: "vlan id 7",
+		setup: `edge; ip link add lan type veth peer name far; ip link set far up master edge; move
+			ip link add lan.8 link lan up type vlan id 8
+			ip netns add stranger
+			for id in 8 9; do
+				ip link add far.$id link far netns stranger type vlan id $id
+				ip -n stranger addr add 10.0.0.10/24 dev far.$id
+			done
+			ip netns exec stranger sh -c 'echo 1 >/proc/sys/net/ipv4/conf/all/arp_notify'`,
+		steps: []string{`ip -n stranger link set far.8 up; ip -n stranger link set far.9 up`},
+		look:  firstAddress,
+		stop:  `ip -n stranger link set far.8 down; ip -n stranger link set far.9 down`,
+	},
+	{
+		// This bond takes the MAC of its active member.
+		name: "changed MAC", slow: true, linkType: "bond",
+		setup: `edge; ip link add lan type bond mode active-backup fail_over_mac active miimon 100
+			for i in 0 1; do
+				ip link add member$i address 02:00:0a:00:${i}0:0b type veth peer name far$i
+				ip link set far$i up master edge; ip link set member$i master lan
+			done
+			move`,
+		steps: []string{`ip link set lan type bond active_slave member1`, `ip link set lan type bond active_slave member0`},
+		look:  `ip -br link show lan; ` + firstAddress,
 	},
 }
