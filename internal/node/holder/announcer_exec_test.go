@@ -79,3 +79,21 @@ func TestExecWithoutAKernelClosesTheGuardsConnections(t *testing.T) {
 		t.Errorf("the fence allows packets: %t, answers: %t; want neither", packets, answers)
 	}
 }
+
+// Without the signal, each step of a transfer would wait for its timeout of ten seconds.
+func TestExecSignalsTheChangesOfItsKernel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		e := NewExec(kernel{w}, vips("10.0.0.10/32"), "unused", nil, func(cluster.Standing, string) {}, slog.New(slog.DiscardHandler))
+		go e.Run(t.Context())
+		synctest.Wait()
+		changed := e.Changed()
+		w.freezeKernel(addressesHeld)
+		synctest.Wait()
+		select {
+		case <-changed:
+		default:
+			t.Error("got no signal, want one")
+		}
+	})
+}

@@ -73,7 +73,7 @@ func TestExecHoldsAnAddressOnceTheProviderAndTheKernelHaveIt(t *testing.T) {
 	if got := p.State(); got.Held {
 		t.Errorf("got %v before the kernel has the address, want it not held", got)
 	}
-	time.AfterFunc(20*ms, func() { w.freezeKernel(addressesHeld) })
+	w.freezeKernel(addressesHeld)
 	p.await("the address held", func() bool { return p.State().Held })
 
 	if err := p.SetAddresses(vips("10.0.0.11/32")); err != nil {

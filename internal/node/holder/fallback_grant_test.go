@@ -320,6 +320,10 @@ func TestHowLongAnOrderStands(t *testing.T) {
 		{"nothing happens", func(*two, *Fallback) {}, true},
 		{"it is withdrawn", func(_ *two, f *Fallback) { f.Order(false) }, false},
 		{"the peer is heard", func(p *two, _ *Fallback) { p.seen.Silence = 0 }, false},
+		{"the peer was never heard, and raft starts only now", func(p *two, _ *Fallback) {
+			p.seen.Silence = 0
+			p.seen.Path = ""
+		}, true},
 		{"the peer is heard, but abstains", func(p *two, _ *Fallback) {
 			p.seen.Silence = 0
 			p.seen.Abstains = true

@@ -176,3 +176,19 @@ func TestAnOwnerOffersItselfOnlyWhileItsSuccessorIsOverdue(t *testing.T) {
 		s.wantCapacity(t, cluster.Capacity{}, "ending its last term")
 	})
 }
+
+func TestALeaderDoesNotServeOnTheLogOfAnEarlierTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		h := w.holder()
+		h.Eligible = func() bool { // it is elected again meanwhile
+			w.set(cluster.Lease{Valid: true, Term: 5, Until: time.Now().Add(time.Hour)})
+			return true
+		}
+		got := play(t, w, h, func() {
+			w.set(cluster.Lease{CaughtUp: true, Term: 3})
+			time.Sleep(beat)
+		})
+		expect(t, got)
+	})
+}

@@ -90,6 +90,11 @@ func TestResultsOfAnOrderedTakeover(t *testing.T) {
 			v.s.setDrained(true)
 			v.undrainErr = errors.New("disk full")
 		}, wantErr: "disk full", wantUndrains: 1},
+		{name: "the drain of a holder with a lease cannot be ended", prepare: func(v *survivor) {
+			v.p.holdTerm3()
+			v.s.setDrained(true)
+			v.undrainErr = errors.New("disk full")
+		}, wantErr: "disk full", wantUndrains: 1, wantHolds: true},
 		{name: "drained, and a check fails", prepare: func(v *survivor) {
 			v.s.setDrained(true)
 			failCheck(v)

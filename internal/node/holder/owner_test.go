@@ -397,6 +397,8 @@ func TestOwnerAnnouncesAgainOnlyWhenAMemberIsBack(t *testing.T) {
 			member cluster.MemberStatus
 			want   string
 		}{
+			{"this node", cluster.MemberStatus{Self: true, AliveSince: start}, ""},
+			{"this node after a late renewal", cluster.MemberStatus{Self: true, AliveSince: start, FallbackEnded: start.Add(ms)}, ""},
 			{"known only by gossip", cluster.MemberStatus{ID: cluster.ID{2}, Alive: true}, ""},
 			{"first report", alive(0, 0), ""},
 			{"one report came and went between two polls", alive(0, 1001*ms), ""},
@@ -574,4 +576,48 @@ func TestResignDoesNotWaitForAFailedTransfer(t *testing.T) {
 			t.Errorf("got %v after %v, want no answers within %v", got, took, beat)
 		}
 	})
+}
+
+// lineCounter counts the lines of a log.
+type lineCounter struct{ atomic.Int32 }
+
+func (c *lineCounter) Write(line []byte) (int, error) {
+	c.Add(1)
+	return len(line), nil
+}
+
+// The loops run up to 200 times a second, so a line in each round would flood the journal.
+func TestALastingStateLogsNothing(t *testing.T) {
+	for name, c := range map[string]struct {
+		anycast bool
+		reach   func(*two)
+	}{
+		"a standby":                  {reach: func(*two) {}},
+		"a standby without a quorum": {reach: func(p *two) { p.change(func() { p.seen.Silence = time.Minute }) }},
+		"a holder":                   {reach: (*two).holdTerm3},
+		"a holder in fallback":       {reach: (*two).becomeIncumbent},
+		"a suspended holder": {reach: func(p *two) {
+			p.becomeIncumbent()
+			p.change(func() { p.dark = true })
+		}},
+		"an anycast node": {anycast: true, reach: func(*two) {}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var lines lineCounter
+			p := newPair(newWorld())
+			mode := asPair(p)
+			if c.anycast {
+				mode = asAnycast(p.world)
+			}
+			_, _, end := runOwner(t, p.world, nil, mode, func(cfg *Config) { cfg.Log = slog.New(slog.NewTextHandler(&lines, nil)) })
+			defer end()
+			c.reach(p)
+			settle()
+			lines.Store(0)
+			settle()
+			if got := lines.Load(); got != 0 {
+				t.Errorf("%s: got %d lines, want none", name, got)
+			}
+		})
+	}
 }
