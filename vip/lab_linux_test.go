@@ -56,7 +56,7 @@ func TestMain(m *testing.M) {
 
 // A line is an order to a node.
 type line struct {
-	Do       string // config, check, addresses, want, conn, listen, drain, kernel path, untrack, announce, reserve, free, stall addresses, stall fence, resume, quit
+	Do       string // config, check, addresses, want, conn, listen, drain, kernel path, untrack, announce, fence timeout, drop port, reserve, free, stall addresses, stall fence, resume, quit
 	Vips     []string
 	Name     string
 	Lease    time.Duration
@@ -183,6 +183,11 @@ func node() int {
 			v.Untrack(l.Drain.Remove...)
 		case "announce":
 			v.Announce()
+		case "fence timeout":
+			v.SetFenceTimeout(l.Lease)
+		case "drop port":
+			at := netip.MustParseAddrPort(l.Addr)
+			v.DropPorts([]Port{{Addr: at.Addr(), Port: at.Port()}})
 		case "quit":
 			stop()
 			err := <-ended

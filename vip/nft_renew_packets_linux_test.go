@@ -104,6 +104,25 @@ func TestPacketsOpenNothing(t *testing.T) {
 	})
 }
 
+func TestADrainingNodesFenceIsRenewedWithoutALapse(t *testing.T) {
+	withPacketFence(t, func(f packetFence) {
+		must(t, f.open(80*time.Second, false))
+		must(t, f.open(41*time.Second, false))
+		f.wantElements(3, 41*time.Second)
+	})
+}
+
+func TestAHolderReportsThatItsPacketsAreLost(t *testing.T) {
+	tier.NeedProgram(t, "nft")
+	h := newLab(t).host(11)
+	h.run("nft", `table netdev host { chain early { type filter hook ingress device "lo" priority 0; meta protocol arp drop; }; }`)
+	h.start("10.9.0.100/24")
+	h.holdLong(1, held)
+	h.until("renewed by transactions", func(s State) bool {
+		return s.RenewalErr == errPacketsLost.Error() && s.FenceTransactions > 0
+	})
+}
+
 func TestPacketsNoticeThatTheGuardHasClosedTheFence(t *testing.T) {
 	withPacketFence(t, func(f packetFence) {
 		guard := newFence(f.inet.Name, f.addrs, 0)

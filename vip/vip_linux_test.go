@@ -483,6 +483,7 @@ func TestGuardIsReplaced(t *testing.T) {
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		syscall.Kill(first, s)
 	}
+	time.Sleep(period) // nothing may come of the signals
 	if a.guardPid() != first {
 		t.Error("the guard gave in to a signal that is for all processes of a service")
 	}
