@@ -43,7 +43,7 @@ const (
 	pipesMax     = 128 // pipes in use by one loop at once; beyond that, bytes are copied
 	pipesSpare   = 16  // empty pipes kept for reuse
 	buffersSpare = 16  // buffers of each size kept for reuse
-	smallSpare   = 128 // spare buffers of the smallest size, which hold early data during a connect
+	smallSpare   = 128 // spare buffers of the two smallest sizes, which hold early data and requests that may be repeated
 )
 
 // bufferSizes are the size classes of buffers. There are several, so that a few bytes that a slow
@@ -106,7 +106,7 @@ func (p *pool) release(pd *pendingData) {
 		p.heldBuffers.Add(-1)
 		for i, size := range bufferSizes {
 			spare := buffersSpare
-			if i == 0 {
+			if i <= 1 {
 				spare = smallSpare
 			}
 			if len(pd.buf) == size && len(p.buffers[i]) < spare {
