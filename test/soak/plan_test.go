@@ -71,6 +71,7 @@ type plan struct {
 	roundRobin, oneLoop, queue bool
 	weighted, backup           bool
 	cdn                        bool // client_from and request_rate
+	bulk                       int  // transfers beside the calls of each round
 	max, hard                  int
 	responseTimeout            time.Duration
 	dialings                   []dialing // at the start, and after each reload
@@ -116,6 +117,9 @@ func newPlan(seed uint64) *plan {
 	}
 	p.weighted, p.backup = seed%8 == 3, seed%7 == 6 // not in the fixed seeds that 1.2.0 can play
 	p.cdn = seed%4 == 3
+	if seed%3 == 0 {
+		p.bulk = bulkPerRound
+	}
 	if p.max > 0 {
 		p.queue, p.hard = !oneIn(5), pick(r, 0, 0, p.max+2)
 	}
@@ -262,6 +266,8 @@ func (p *plan) config(b rig.Block, d dialing) string {
 		line(p.weighted, "weighted_roundrobin\nserver 0 weight 1\nserver 1 weight 3")
 		line(p.backup, "server 0 backup")
 	}
+	host, port, _ := strings.Cut(bulkServerAddr(b), ":")
+	line(p.bulk > 0, "service bulk\nlisten %s\nserver 0 address %s port %s", bulkListenAddr(b), host, port)
 	return text.String()
 }
 

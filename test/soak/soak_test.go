@@ -88,7 +88,7 @@ type world struct {
 	restarts  []restart
 
 	reloadsBegun, reloadsDone atomic.Int32
-	progress                  atomic.Int32 // calls that have ended
+	progress                  atomic.Int32 // calls and bulk transfers that have ended
 	stalled                   atomic.Bool  // this process has not run for a second
 
 	mu sync.Mutex // guards the evidence of the calls, and the links of the servers
@@ -118,6 +118,7 @@ func newWorld(t *testing.T, p *plan) *world {
 		t.Cleanup(s.stop)
 		w.servers = append(w.servers, s)
 	}
+	w.startBulkServer()
 	command := append([]string{rig.Pen(t)}, rig.AsRoot("-f", "-C", w.block.Control(), "-F", w.writeConfig(p.dialings[0]))...)
 	if p.oneLoop { // pen has a loop for each processor that it may use
 		command = append([]string{"taskset", "-c", strconv.Itoa(anyCPU(t))}, command...)
@@ -185,6 +186,9 @@ func (w *world) play() {
 		for i, cl := range clients {
 			calls := batches[i]
 			playing.Go(func() { cl.play(calls) })
+		}
+		for range w.bulk {
+			playing.Go(w.playBulk)
 		}
 		w.disturb(r)
 		playing.Wait()
