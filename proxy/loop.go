@@ -54,8 +54,6 @@ type loop struct {
 	buffers          bufferUse
 	fairness         fairness
 	withholding      withholding
-	ready            []connRef // connections that get another turn without an event, see queueTurn
-	readyNext        []connRef // a spare slice that is swapped with ready
 	acceptQueue      []*listener
 	acceptSpare      []*listener
 	backoffs         []acceptBackoff
@@ -183,7 +181,7 @@ func (l *loop) runOnce() error {
 		return fmt.Errorf("wait for events: %w", err)
 	}
 	l.updateClock()
-	l.fairness.nextTurn()
+	l.fairness.beginTurn(n)
 	for i := range l.events[:n] {
 		l.dispatch(l.events[i].Token(), l.events[i].Events())
 		l.measureAfterReading()
@@ -207,6 +205,9 @@ func (l *loop) runOnce() error {
 	}
 	if len(l.dirty) > 0 {
 		l.serveSessions()
+	}
+	if l.fairness.due > 0 { // after all small messages of this turn, which would otherwise wait for them
+		l.resumeTransfers()
 	}
 	if !l.idleServers.isEmpty() {
 		l.sweepIdleServers()
@@ -232,7 +233,7 @@ func (l *loop) updateClock() {
 
 // waitTimeout returns how long the loop may wait for events; negative: indefinitely.
 func (l *loop) waitTimeout() time.Duration {
-	if len(l.ready) > 0 || len(l.acceptQueue) > 0 || len(l.dirty) > 0 {
+	if l.fairness.hasWaiting() || len(l.acceptQueue) > 0 || len(l.dirty) > 0 {
 		return 0
 	}
 	wait := time.Duration(-1)
@@ -289,19 +290,5 @@ func (l *loop) dispatch(token sock.Token, events sock.Events) {
 		c.phase != phaseFree &&
 		c.half[side].gen == uint32(token.ID) {
 		l.handleEvent(c, side, events)
-	}
-}
-
-// resumeReady continues the connections that queueTurn has scheduled, such as those that have relayed
-// their share of bytes for one turn.
-func (l *loop) resumeReady() {
-	ready := l.ready
-	l.ready, l.readyNext = l.readyNext[:0], ready
-	for _, t := range ready {
-		if c := l.conns.at(t.index); c.queued && c.half[clientSide].gen == t.gen {
-			c.queued = false
-			l.relay(c)
-			l.measureAfterReading()
-		}
 	}
 }

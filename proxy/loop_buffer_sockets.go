@@ -36,6 +36,7 @@ func (l *loop) beforeRead(h *half) {
 // afterRead notes that n bytes were read, which h.read does not include yet.
 func (l *loop) afterRead(h *half, n int) {
 	l.buffers.read += int64(n)
+	l.fairness.noteRead(n)
 	step := uint64(smallBuffer)
 	// A new socket is checked more often, since a receive buffer grows fastest at first.
 	if !h.is(receiveFrozen) && (l.buffers.crowded || h.read < smallBuffer) {
@@ -99,14 +100,23 @@ func (l *loop) limitUnsent(serverHalf *half) {
 	}
 }
 
+// maxUnsent returns the limit on the unsent data in c's sockets while memory is not tight. An HTTP/2
+// client has a low one, because a response cannot overtake what the kernel has taken of other streams.
+func (l *loop) maxUnsent(c *conn) int {
+	if c.phase == phaseMultiplexed {
+		return bufferSize
+	}
+	return l.engine.buffers.maxUnsent()
+}
+
 // beforeWrite lowers the limit on h's unsent data while memory is tight, and restores it afterwards.
 // It does not lower the limit while the socket holds more than smallBuffer of unacknowledged data.
-func (l *loop) beforeWrite(h *half) {
+func (l *loop) beforeWrite(c *conn, h *half) {
 	switch {
 	case l.buffers.tight == h.is(unsentTight) || h.fd < 0:
 	case !l.buffers.tight:
 		h.flags &^= unsentTight
-		sock.SetMaxUnsent(h.fd, l.engine.buffers.maxUnsent())
+		sock.SetMaxUnsent(h.fd, l.maxUnsent(c))
 	case sock.Unacked(h.fd) <= smallBuffer:
 		h.flags |= unsentTight
 		sock.SetMaxUnsent(h.fd, tightBuffer)

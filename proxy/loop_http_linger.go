@@ -43,7 +43,7 @@ func (l *loop) discardRequests(c *conn) {
 	if h.discardEnd == 0 {
 		h.discardEnd = l.tick + ticks(l.engine.discardTime)
 	}
-	for left := turnBudget; left > 0; {
+	for left := l.fairness.budget(); left > 0; {
 		n, err := sock.Recv(clientHalf.fd, l.buf)
 		if n < 0 && err == syscall.EAGAIN {
 			return
@@ -57,7 +57,8 @@ func (l *loop) discardRequests(c *conn) {
 			h.discarded = 0
 			c.lastActive = l.tick
 		}
+		l.fairness.noteRead(n)
 		left -= n
 	}
-	l.queueTurn(c)
+	l.queueTransfer(c)
 }

@@ -63,7 +63,7 @@ func (l *loop) relayHTTP(c *conn) {
 		l.relay(c)
 	case step == http1.Refuse && c.phase == phaseOpen:
 		if more {
-			l.queueTurn(c)
+			l.queueTransfer(c)
 		}
 		l.rejectRequest(c, h)
 	case h.stream != nil:

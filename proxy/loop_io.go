@@ -46,7 +46,7 @@ func (l *loop) send(c *conn, h *half, b []byte) (int, sock.Errno) {
 	if h == &c.half[serverSide] && l.withholds(c) {
 		return -1, syscall.EAGAIN
 	}
-	l.beforeWrite(h)
+	l.beforeWrite(c, h)
 	switch {
 	case h.is(isStream):
 		return l.sendStream(l.http.at(c.index), b)

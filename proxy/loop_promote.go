@@ -263,6 +263,7 @@ func (l *loop) promote(c *conn, joined *kernelpath.Joined) {
 	l.dropCandidate(c)
 	l.closeHalf(&c.half[clientSide])
 	l.closeHalf(&c.half[serverSide])
+	c.queued = false
 	l.engine.releaseFiles(FilesPerConn)
 	l.engine.connClosed()
 	l.beginPromoted(c, entry)

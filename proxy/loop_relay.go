@@ -19,7 +19,7 @@ func (l *loop) onRelayEvent(c *conn, side int, events sock.Events) {
 		// The client's half-close starts a timer, in case the server stays silent; see onSilence.
 		l.resetTimer(c)
 	}
-	l.relay(c)
+	l.relayOrQueue(c)
 }
 
 // peerGone handles an error or hang-up on a side that has already sent EOF: it can no longer be written
@@ -55,18 +55,10 @@ func (l *loop) relay(c *conn) {
 // endTurn schedules another turn if c has more to do, and handles EOF and errors.
 func (l *loop) endTurn(c *conn, more bool) {
 	if more {
-		l.queueTurn(c)
+		l.queueTransfer(c)
 	}
 	if (c.half[clientSide].flags|c.half[serverSide].flags)&(readEnded|readFailed|writeFailed) != 0 {
 		l.finishOrHalfClose(c)
-	}
-}
-
-// queueTurn schedules c to continue after the other connections.
-func (l *loop) queueTurn(c *conn) {
-	if !c.queued {
-		c.queued = true
-		l.ready = append(l.ready, connRef{c.index, c.half[clientSide].gen})
 	}
 }
 
@@ -119,7 +111,6 @@ func (l *loop) readOnce(c *conn, src, dst *half, buf []byte) []byte {
 	if l.dump != DumpOff {
 		l.dumpData(c, c.sideOf(src), buf[:n])
 	}
-	l.fairness.noteRead(n)
 	src.read += uint64(n)
 	src.flags |= spoke
 	if dst == &c.half[clientSide] {
@@ -269,7 +260,7 @@ func (l *loop) splice(c *conn, src, dst *half, limit int) int {
 		return 0
 	}
 	l.afterRead(src, n)
-	l.beforeWrite(dst)
+	l.beforeWrite(c, dst)
 	src.read += uint64(n)
 	if dst == &c.half[clientSide] {
 		l.onServerRead(c)
