@@ -41,3 +41,9 @@ func TestGains(t *testing.T) {
 		t.Errorf("%d are remembered", len(mine))
 	}
 }
+
+func TestAnEarlierMoveThatIsReportedLateLengthensTheCooldown(t *testing.T) {
+	now := time.Now()
+	moves := CapacityMoves{{Term: 5, At: now}}.Merge(CapacityMoves{{Term: 4, AgoMS: 600_000}}, now)
+	expect(t, "cooldown", moves.CooldownEnd().Sub(now), 2*time.Minute)
+}

@@ -6,11 +6,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"pen/internal/base/wait"
 )
 
 // calls plays raft: for each follower one heartbeat after the other, with a pause.
@@ -165,5 +168,126 @@ func TestLastAnswerAgain(t *testing.T) {
 			t.Errorf("raft heard of the silence after %v", silent)
 		}
 		h.close()
+	})
+}
+
+func TestFollowersShareTheHeartbeatsOnlyWhileAllReply(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		reply reaction // of c
+		want  int      // heartbeats to b in ten rounds
+	}{
+		{"both reply", reaction{}, 5},
+		{"one is silent", noReply, 10},
+		{"one fails", reaction{fails: true}, 10},
+	} {
+		runNode(t, c.name, asLeader, func(t *testing.T, n *testNode) {
+			n.c.react(heartbeatRequest, c.reply)
+			n.stand()
+			n.sleepUntil(599)
+			expect(t, "heartbeats", n.b.count(heartbeatRequest, 200), c.want)
+		})
+	}
+}
+
+// scriptedSender returns a leader's heartbeatSender for one follower, which replies with the result of
+// reply. That function gets the send time in milliseconds.
+func scriptedSender(t *testing.T, reply func(sent int) reaction) *heartbeatSender {
+	start := time.Now()
+	h := newHeartbeatSender(testTimeout, t.Context().Done())
+	h.isLeader = func(uint64) bool { return true }
+	h.voters = func() int { return 2 }
+	h.ask = func(_ raft.ServerID, _ raft.ServerAddress, q *raft.AppendEntriesRequest, p *raft.AppendEntriesResponse) error {
+		r := reply(int(time.Since(start) / ms))
+		if !wait.Sleep(t.Context(), r.delay) || r.fails {
+			return errors.New("no reply")
+		}
+		p.Term = max(q.Term, r.term)
+		return nil
+	}
+	t.Cleanup(h.close)
+	return h
+}
+
+// In each case raft calls once, at 0.
+func TestTheHeartbeatsForOneCallOfRaft(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		replies map[int]reaction // by send time; the others are prompt
+		returns int
+		term    uint64 // in the reply to raft; zero: an error
+		last    int    // send time of the last heartbeat
+	}{
+		{"all are answered", nil, 40, 3, 240},
+		{"the follower is in a later term", map[int]reaction{40: {term: 4}}, 40, 4, 240},
+		{"one fails", map[int]reaction{40: {fails: true}}, 40, 0, 40},
+		{"one is lost", map[int]reaction{40: noReply}, 80, 3, 280},
+		{"one fails after a later one was answered", map[int]reaction{0: {delay: 50 * ms, fails: true}}, 40, 3, 240},
+		{"the replies to both are very late", map[int]reaction{0: {delay: 500 * ms}, 40: {delay: 500 * ms}}, 520, 3, 720},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var last atomic.Int64
+				h := scriptedSender(t, func(sent int) reaction {
+					last.Store(int64(sent))
+					return c.replies[sent]
+				})
+				start := time.Now()
+				var reply raft.AppendEntriesResponse
+				err := h.heartbeat("b", "", &raft.AppendEntriesRequest{Term: 3}, &reply)
+				expect(t, "the call fails", err != nil, c.term == 0)
+				expect(t, "term in the reply", reply.Term, c.term)
+				expect(t, "time of the reply", int(time.Since(start)/ms), c.returns)
+				time.Sleep(2 * time.Second)
+				expect(t, "time of the last heartbeat", int(last.Load()), c.last)
+			})
+		})
+	}
+}
+
+// A reply of an earlier term says nothing about the follower now, however long the timeout is.
+func TestRaftGetsNoRepeatedReplyOfAnEarlierTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := scriptedSender(t, func(sent int) reaction {
+			if sent > 40 {
+				return reaction{delay: 300 * ms, fails: true}
+			}
+			return reaction{}
+		})
+		h.timeout = func() time.Duration { return time.Second }
+		for term, want := range []bool{false, true} {
+			err := h.heartbeat("b", "", &raft.AppendEntriesRequest{Term: uint64(term + 3)}, &raft.AppendEntriesResponse{})
+			expect(t, fmt.Sprint("the call of term ", term+3, " fails"), err != nil, want)
+		}
+	})
+}
+
+// A follower would take a commit index as it stands, without having compared its log.
+func TestEarlyHeartbeatsCarryOnlyTheLatestTerm(t *testing.T) {
+	withNode(t, nodeSetup{passive: true}, func(t *testing.T, n *testNode) {
+		n.SetTimeout(100 * ms)
+		n.trans.heartbeats.isLeader = func(uint64) bool { return true }
+		q := entriesUpTo7()
+		n.must(n.sendEntries(q))
+		n.sleepUntil(10)
+		q.Term = 3
+		n.must(n.sendEntries(q))
+		n.sleepUntil(20)
+		var terms []uint64
+		for _, r := range n.b.requests(heartbeatRequest) {
+			terms = append(terms, r.request.(*raft.AppendEntriesRequest).Term)
+		}
+		expect(t, "terms of the heartbeats", fmt.Sprint(terms), "[2 3]")
+	})
+}
+
+// Heartbeats of a node that has stepped down would keep the others from electing a leader.
+func TestHeartbeatsAreSentOnlyForATermThatTheNodeLeads(t *testing.T) {
+	withNode(t, nodeSetup{passive: true}, func(t *testing.T, n *testNode) {
+		n.stand()
+		expect(t, "an earlier term", n.sendEntries(&raft.AppendEntriesRequest{Term: 1}), errNotLeader)
+		expect(t, "the leader's term", n.sendEntries(&raft.AppendEntriesRequest{Term: 2}), nil)
+		n.follow(n.c, 2)
+		expect(t, "that term as a follower", n.sendEntries(&raft.AppendEntriesRequest{Term: 2}), errNotLeader)
 	})
 }

@@ -27,6 +27,9 @@ func TestWhoHoldsTheAddresses(t *testing.T) {
 		{"drained", TransferCriteria{Own: all, MustMove: true}, all, true},
 		{"drained, and the other can hold less", TransferCriteria{Own: all, MustMove: true}, one, false},
 		{"drained lately", TransferCriteria{Own: all, MustMove: true, InCooldown: true}, all, true},
+		{"drained lately, and the other can hold more", TransferCriteria{Own: one, MustMove: true, InCooldown: true}, all, true},
+		{"drained, and nothing anywhere", TransferCriteria{MustMove: true}, none, false},
+		{"an older version can hold more", TransferCriteria{Own: one}, old, true},
 		{"drained, alone", TransferCriteria{Own: all, MustMove: true}, none, false},
 	} {
 		if got := c.s.Prefers(c.to); got != c.want {

@@ -2,6 +2,7 @@ package election
 
 import (
 	"bytes"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -38,6 +39,7 @@ func TestRaftRepeatsItselfInFewLines(t *testing.T) {
 			{20, "failed to heartbeat to: peer=10.0.0.1:7950", 0}, // that a node restarts others say
 			{31, "failed to heartbeat to: peer=10.0.0.1:7950", 1},
 			{1, "the disk is slow", 1},
+			{60, "the disk is slow", 5},
 		} {
 			time.Sleep(time.Hour)
 			log.Reset()
@@ -78,4 +80,38 @@ func TestRaftLinesKeepTheirKey(t *testing.T) {
 	if want := `says="the disk is slow"`; !strings.Contains(log.String(), want) {
 		t.Errorf("got %q, want %s in it", log.String(), want)
 	}
+}
+
+func TestWhichOfRaftsLinesReachTheLog(t *testing.T) {
+	const unreachable = "failed to heartbeat to: peer=10.0.0.1:7950"
+	for _, c := range []struct {
+		name     string
+		stopping bool
+		lines    []string
+		pause    time.Duration // after each line
+		want     int
+	}{
+		{"a peer restarts twice", false, []string{unreachable, unreachable}, time.Minute, 0},
+		{"a failure follows an expected error", false, []string{"failed to vote: " + errVoteTooEarly.Error(), "failed to vote: I/O error"}, ms, 1},
+		{"the disk fails while the node stops", true, []string{"failed to append to logs: I/O error"}, ms, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var log bytes.Buffer
+			w := NewLogWriter(slog.New(slog.NewTextHandler(&log, nil)))
+			w.Stopping.Store(c.stopping)
+			for _, line := range c.lines {
+				w.Logger().Warn(line)
+				time.Sleep(c.pause)
+			}
+			expect(t, c.name+": lines", strings.Count(log.String(), "\n"), c.want)
+		})
+	}
+}
+
+func TestTheRecordOfRaftsLinesIsBounded(t *testing.T) {
+	w := NewLogWriter(slog.New(slog.DiscardHandler))
+	for i := range 1000 {
+		w.Logger().Warn(fmt.Sprint("warning ", i))
+	}
+	expectBetween(t, "kinds of lines", len(w.repeats), 1, 101)
 }

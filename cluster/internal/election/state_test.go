@@ -90,6 +90,14 @@ func TestWhenToAsk(t *testing.T) {
 		{"released to this node", 0, func(e *State) { e.onLeaderContact(at(500), "a", 3, 3); e.onRelease(at(510), 3, "me", "me") }, 510},
 		{"released to another", 0, func(e *State) { e.onLeaderContact(at(500), "a", 3, 3); e.onRelease(at(510), 3, "b", "me") }, 700},
 		{"released, but there is a later leader", 0, func(e *State) { e.onLeaderContact(at(500), "b", 4, 4); e.onRelease(at(510), 3, "", "me") }, 700},
+		{"released after a later leader was heard, second in rank", 1, func(e *State) {
+			e.onLeaderContact(at(500), "b", 4, 4)
+			e.onRelease(at(510), 3, "", "me")
+		}, 715},
+		{"released before a later leader was heard, second in rank", 1, func(e *State) {
+			e.onRelease(at(490), 3, "", "me")
+			e.onLeaderContact(at(500), "b", 4, 4)
+		}, 715},
 		{"gone", 0, func(e *State) { e.onLeaderContact(at(500), "a", 3, 3); e.onLeaderDeath("a") }, 606},
 		{"a vote was granted", 0, func(e *State) { e.onLeaderContact(at(500), "a", 3, 3); e.restartTimer(at(705)) }, 905},
 		{"yes was said to another", 0, func(e *State) { e.onLeaderContact(at(500), "a", 3, 3); e.answerPoll(at(700), "b", false) }, 740},
@@ -154,6 +162,14 @@ func TestLease(t *testing.T) {
 		{"one of three, from when it was sent", three, func(e *State) { e.recordAck("a", 3, at(500)) }, 600},
 		{"the newer of two", three, func(e *State) { e.recordAck("a", 3, at(500)); e.recordAck("b", 3, at(520)) }, 620},
 		{"an older reply comes later", three, func(e *State) { e.recordAck("a", 3, at(520)); e.recordAck("a", 3, at(500)) }, 620},
+		{"a reply of an earlier term comes later", three, func(e *State) {
+			e.recordAck("a", 3, at(500))
+			e.recordAck("a", 2, at(520))
+		}, 600},
+		{"the voter's first hello arrives after the request was sent", three, func(e *State) {
+			e.recordHello(at(505), "a", ident.ID{}, 200*ms)
+			e.recordAck("a", 3, at(500))
+		}, 600},
 		{"of another term", three, func(e *State) { e.recordAck("a", 2, at(500)) }, 0},
 		{"of one that does not vote", three, func(e *State) { e.recordAck("x", 3, at(500)) }, 0},
 		{"one of five", five, func(e *State) { e.recordAck("a", 3, at(500)) }, 0},
@@ -203,6 +219,9 @@ func TestLeaseEnds(t *testing.T) {
 	e.renewLease(at(551), "me", 3, []string{"me", "a", "b"})
 	if l := e.lease(at(551), true, 3); l.Valid || !l.Transferring || since(l.Until) != 600 {
 		t.Errorf("during a transfer: %+v", l)
+	}
+	if got := e.lease(at(551), true, 4); got.Transferring {
+		t.Errorf("as the leader of the next term: got %+v, want no transfer", got)
 	}
 	// What was transferred comes back in another term only.
 	e.onRelease(at(560), 3, "", "me")

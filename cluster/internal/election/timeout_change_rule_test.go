@@ -119,6 +119,21 @@ func TestLeaseAfterTimeoutChange(t *testing.T) {
 			e.recordHello(at(905), "a", boot, 200*ms)
 			e.recordAck("a", 3, at(1000))
 		}, 1050},
+		{"longer, and reported again", func(e *State) {
+			announce(e, 950, 2, 400*ms)
+			announce(e, 1005, 2, 400*ms)
+			e.recordAck("a", 3, at(1000))
+		}, 1200},
+		{"longer, and silent since long before", func(e *State) {
+			e.recordAck("a", 3, at(100))
+			announce(e, 200, 2, 400*ms)
+			e.recordAck("b", 3, at(1000))
+		}, 1200},
+		{"another process, with a shorter one", func(e *State) {
+			announce(e, 800, 2, 400*ms)
+			e.recordHello(at(900), "a", next, 100*ms)
+			e.recordAck("a", 3, at(1000))
+		}, 1050},
 		{"another process, with a longer one", func(e *State) {
 			announce(e, 900, 2, 100*ms)
 			e.recordHello(at(1005), "a", next, 800*ms)
