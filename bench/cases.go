@@ -152,6 +152,9 @@ func benchmarks() []benchmark {
 		{Name: "clients", Rounds: 5, Command: []string{"clients"}},
 		{Name: "large", Rounds: 6, Command: []string{"large"}},
 		{Name: "takeover", Rounds: 3, Command: []string{"failover", "-run=^(killed|power lost|planned)$"}},
+		// keepalived's gaps vary by a second: with the phase of its poll, and by default with that of its advertisements.
+		{Name: "takeover-poll", Rounds: 20, Command: []string{"failover", "-keepalived", "-run=^killed$"}},
+		{Name: "takeover-default", Rounds: 10, Command: []string{"failover", "-keepalived", "-contenders=^keepalived 1s", "-run=^(power lost|planned)$"}},
 		{Name: "timings", Rounds: 3, Command: []string{"failover", "-timings", "-run=^power lost$"}},
 		{Name: "pair", Rounds: 3, Command: []string{"failover", "-pair"}},
 		{Name: "connections", Rounds: 3, Command: []string{"failover", "-connections", "-run=^(move|killed|power lost)$"}},

@@ -51,8 +51,6 @@ const ours = "pen"
 const router = "10.0.0.100"
 
 func contenders(bin string) []contender {
-	packages := "keepalived haproxy"
-	peers := []string{"/usr/sbin/keepalived", "/usr/sbin/haproxy"}
 	return []contender{
 		{
 			Name: ours, Config: "defaults (`timing lan`)", Programs: []string{filepath.Join(bin, "pen"), filepath.Join(bin, "penctl")}, Package: "make build",
@@ -64,12 +62,38 @@ func contenders(bin string) []contender {
 			window: 3 * time.Second, recovery: 2 * time.Second,
 			build: func(l *lab.Lab) (programs, error) { return newPens(l, bin, "gateway "+router) },
 		},
-		{
-			Name: "keepalived 0.1s + haproxy", Config: "VRRPv3, advert_int 0.1, garp_master_delay 1; haproxy with peers, a stick table and checks every 200 ms", Programs: peers, Package: packages,
-			window: 2 * time.Second, recovery: 2500 * time.Millisecond,
-			build: newPair,
-		},
+		tunedKeepalived(),
 	}
+}
+
+// keepalivedTuning has the lines by which the tuned keepalived differs from the default one.
+const keepalivedTuning = "\tadvert_int 0.1\n\tgarp_master_delay 1\n"
+
+// haproxyDescription is the part of a contender's Config that both keepaliveds share.
+const haproxyDescription = "haproxy, polled once a second, with peers, a stick table and checks every 200 ms"
+
+func tunedKeepalived() contender {
+	return contender{
+		Name:     "keepalived 0.1s + haproxy",
+		Config:   "VRRPv3, advert_int 0.1, garp_master_delay 1; " + haproxyDescription,
+		Programs: []string{"/usr/sbin/keepalived", "/usr/sbin/haproxy"},
+		Package:  "keepalived haproxy",
+		window:   2 * time.Second,
+		recovery: 2500 * time.Millisecond,
+		build:    newPair,
+	}
+}
+
+// defaultKeepalived advertises once a second. A backup waits for up to 3.5 seconds before it takes
+// over, and so does a returning node before it preempts.
+func defaultKeepalived() contender {
+	c := tunedKeepalived()
+	c.Name = "keepalived 1s + haproxy"
+	c.Config = "VRRPv3 with the default intervals; " + haproxyDescription
+	c.window = 5 * time.Second
+	c.recovery = 5500 * time.Millisecond
+	c.build = func(l *lab.Lab) (programs, error) { return newPairWith(l, "") }
+	return c
 }
 
 // timings returns the first contender, and the same with the slower values of `timing`.
@@ -235,11 +259,15 @@ type pair struct {
 	haproxy   map[*lab.Node]*lab.Process
 }
 
-func newPair(l *lab.Lab) (programs, error) {
+// newPair writes the files of the tuned keepalived, and of haproxy.
+func newPair(l *lab.Lab) (programs, error) { return newPairWith(l, keepalivedTuning) }
+
+// newPairWith is newPair with other lines for keepalived's intervals.
+func newPairWith(l *lab.Lab, intervals string) (programs, error) {
 	p := &pair{l, map[*lab.Node]int{}, map[*lab.Node]*lab.Process{}, map[*lab.Node]*lab.Process{}}
 	for i, n := range l.Nodes {
 		p.priority[n] = 150 - 10*i
-		for name, text := range map[string]string{"haproxy.cfg": p.haproxyConfig(), "keepalived.conf": p.keepalivedConfig(n)} {
+		for name, text := range map[string]string{"haproxy.cfg": p.haproxyConfig(), "keepalived.conf": p.keepalivedConfig(n, intervals)} {
 			if err := os.WriteFile(filepath.Join(n.Dir, name), []byte(text), 0o644); err != nil {
 				return nil, err
 			}
@@ -265,7 +293,7 @@ func (p *pair) haproxyConfig() string {
 	return b.String()
 }
 
-func (p *pair) keepalivedConfig(n *lab.Node) string {
+func (p *pair) keepalivedConfig(n *lab.Node, intervals string) string {
 	return fmt.Sprintf(`global_defs {
 	router_id %s
 	vrrp_version 3
@@ -281,16 +309,14 @@ vrrp_instance web {
 	interface eth0
 	virtual_router_id 51
 	priority %d
-	advert_int 0.1
-	garp_master_delay 1
-	virtual_ipaddress {
+%s	virtual_ipaddress {
 		%s/24
 	}
 	track_script {
 		haproxy
 	}
 }
-`, n.Name, filepath.Join(n.Dir, "check"), p.priority[n], lab.VIP)
+`, n.Name, filepath.Join(n.Dir, "check"), p.priority[n], intervals, lab.VIP)
 }
 
 func (p *pair) start(n *lab.Node) error {

@@ -41,6 +41,7 @@ type options struct {
 	contenders  *regexp.Regexp
 	newcomers   time.Duration
 	timings     bool
+	keepalived  bool
 	pair        bool
 	connections bool
 }
@@ -57,12 +58,16 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.DurationVar(&o.newcomers, "newcomers", 0, "instead of faults: for so long replicate 50,000 new clients a second, and measure connections beside")
 	flags.BoolVar(&o.connections, "connections", false, "instead of takeover times: count the open connections that are kept")
 	flags.BoolVar(&o.timings, "timings", false, "instead of the contenders: pen with the timings lan, vm and wan")
+	flags.BoolVar(&o.keepalived, "keepalived", false, "instead of the contenders: keepalived with its default intervals, and tuned")
 	flags.BoolVar(&o.pair, "pair", false, "let one of two nodes with the fast timing fail")
 	if err := cli.Parse(flags, args); err != nil {
 		return o, err
 	}
 	if o.rounds < 1 || o.newcomers < 0 {
 		return o, errors.New("-rounds and -newcomers must be positive")
+	}
+	if o.timings && o.keepalived {
+		return o, errors.New("-timings and -keepalived each choose the contenders: give only one")
 	}
 	var err error
 	if o.faults, err = regexp.Compile(faults); err != nil {
@@ -72,6 +77,18 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 		return o, fmt.Errorf("-contenders: %w", err)
 	}
 	return o, nil
+}
+
+// candidates returns the contenders among which -contenders selects.
+func (o options) candidates() []contender {
+	switch {
+	case o.timings:
+		return timings(o.bin)
+	case o.keepalived:
+		return []contender{defaultKeepalived(), tunedKeepalived()}
+	default:
+		return contenders(o.bin)
+	}
 }
 
 // run is the whole program.

@@ -82,11 +82,7 @@ func (r *results) measure(ctx context.Context, o options, progress io.Writer) er
 			r.faults = append(r.faults, f)
 		}
 	}
-	candidates := contenders(o.bin)
-	if o.timings {
-		candidates = timings(o.bin)
-	}
-	for _, c := range candidates {
+	for _, c := range o.candidates() {
 		if !o.contenders.MatchString(c.Name) {
 			continue
 		}

@@ -139,7 +139,7 @@ func TestOptions(t *testing.T) {
 	if err != nil || o.rounds != 3 || !o.faults.MatchString("all killed") || o.contenders.MatchString("keep") {
 		t.Errorf("got %+v, %v", o, err)
 	}
-	for _, args := range [][]string{{"-rounds", "0"}, {"-rounds", "-1"}, {"-newcomers", "-1s"}, {"-run", "("}, {"-contenders", "("}, {"stray"}, {"-nonsense"}} {
+	for _, args := range [][]string{{"-rounds", "0"}, {"-rounds", "-1"}, {"-newcomers", "-1s"}, {"-run", "("}, {"-contenders", "("}, {"stray"}, {"-nonsense"}, {"-timings", "-keepalived"}} {
 		if _, err := parseOptions(args, io.Discard); err == nil {
 			t.Errorf("%q: got no error, want one", args)
 		}

@@ -3,10 +3,7 @@
 package main
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
-	"strings"
 	"syscall"
 	"time"
 
@@ -27,8 +24,7 @@ func rows() []row {
 		{"a scrape, CPU ms", 1, 2, scrapes},
 		{"idle with 2 loops, % of a core", 2, 2, idle},
 		{"idle with 32 loops, % of a core", 2, 32, idle},
-		{"`--check` of 100,000 addresses, peak MiB", 0, 0, checkList(100_000, "")},
-		{"`--check` of a million, peak MiB", 0, 0, checkList(1_000_000, "at most 100000 entries")},
+		{"`--check` of 100,000 addresses, peak MiB", 0, 0, checkList},
 	}
 }
 
@@ -102,22 +98,15 @@ func idle(c *contender) (float64, error) {
 	return 100 * ms / float64(span.Milliseconds()), err
 }
 
-// checkList measures the check of a list. pen must refuse it with that text, if there is one.
-func checkList(entries int, refusal string) func(*contender) (float64, error) {
-	return func(c *contender) (float64, error) {
-		argv, err := c.writeList(entries)
-		if err != nil {
-			return 0, err
-		}
-		ended, err := execute(argv...)
-		if refusal != "" && !c.isHAProxy() {
-			if err = cmp.Or(err, errors.New("the list was accepted")); strings.Contains(err.Error(), refusal) {
-				err = nil
-			}
-		}
-		if err != nil {
-			return 0, err
-		}
-		return float64(ended.SysUsage().(*syscall.Rusage).Maxrss) / 1024, nil
+// checkList measures the check of a list of addresses.
+func checkList(c *contender) (float64, error) {
+	argv, err := c.writeList(100_000)
+	if err != nil {
+		return 0, err
 	}
+	ended, err := execute(argv...)
+	if err != nil {
+		return 0, err
+	}
+	return float64(ended.SysUsage().(*syscall.Rusage).Maxrss) / 1024, nil
 }

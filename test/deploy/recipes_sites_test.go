@@ -120,4 +120,5 @@ func TestSiteOfTheREADME(t *testing.T) {
 	ca.Await(t, "www.example.com", nil) // which verifies it
 	must(t, s.holder(s.nodes...).PowerOff())
 	s.clientGets([]string{"curl", "-sSfk", "-m", "5", "--connect-to", "::10.0.0.10:", "https://www.example.com/"}, "web")
+	s.clientGets([]string{"curl", "-sS", "-m", "5", "-w", "%{redirect_url}", "--connect-to", "::10.0.0.10:", "http://www.example.com/"}, "https://www.example.com/")
 }

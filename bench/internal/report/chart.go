@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	_ "embed"
 	"math"
 	"regexp"
@@ -89,13 +90,30 @@ func barOf(cells []string) (chartLine, bool) {
 	if m[2] != "" {
 		bar.Low = chartX(m[2])
 		bar.High = chartX(m[3])
+		bar.Verdict = cmp.Or(bar.Verdict, verdictOfInterval(m[2], m[3]))
 	}
 	return bar, true
 }
 
+// verdictOfInterval judges a ratio to a single rival, whose cell states no verdict.
+func verdictOfInterval(low, high string) string {
+	switch {
+	case ratioValue(high) < 1:
+		return "ahead"
+	case ratioValue(low) > 1:
+		return "behind"
+	default:
+		return "undecided"
+	}
+}
+
+func ratioValue(ratio string) float64 {
+	value, _ := strconv.ParseFloat(ratio, 64) // callers pass digits
+	return value
+}
+
 // chartX returns where a ratio is drawn. One beyond the scale is drawn at its end.
 func chartX(ratio string) int {
-	value, _ := strconv.ParseFloat(ratio, 64) // callers pass digits
-	x := xOfOne + xPerDoubling*math.Log2(value)
+	x := xOfOne + xPerDoubling*math.Log2(ratioValue(ratio))
 	return int(math.Round(min(max(x, xLeft), xRight)))
 }

@@ -186,8 +186,8 @@ func (p page) Idle(name string) string {
 	return own
 }
 
-// PowerCut returns a contender's median takeover time after a power cut, and the longest.
-func (p page) PowerCut(name, contender string) string {
+// Takeover returns a contender's median takeover time after a fault, and the longest.
+func (p page) Takeover(name, fault, contender string) string {
 	gaps := p.Case(name).Markdown
-	return fmt.Sprintf("%s (%s)", gaps.Cell("median", "power lost", contender), gaps.Cell("max", "power lost", contender))
+	return fmt.Sprintf("%s (%s)", gaps.Cell("median", fault, contender), gaps.Cell("max", fault, contender))
 }

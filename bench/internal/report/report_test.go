@@ -61,6 +61,34 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
+func TestEachTakeoverComesFromItsOwnCase(t *testing.T) {
+	const header = "| fault | contender | median | p95 | max |\n| --- | --- | ---: | ---: | ---: |\n"
+	text, err := render(page{
+		{Case: "takeover", Markdown: header + `| killed | pen | 1 | 0 | 2 |
+| killed | pen, two | 3 | 0 | 4 |
+| killed | keepalived 0.1s + haproxy | 99 | 0 | 99 |
+| power lost | pen | 11 | 0 | 12 |
+| power lost | pen, two | 13 | 0 | 14 |
+| power lost | keepalived 0.1s + haproxy | 17 | 0 | 18 |
+`},
+		{Case: "takeover-poll", Markdown: header + `| killed | keepalived 1s + haproxy | 5 | 0 | 6 |
+| killed | keepalived 0.1s + haproxy | 7 | 0 | 8 |
+`},
+		{Case: "takeover-default", Markdown: header + "| power lost | keepalived 1s + haproxy | 15 | 0 | 16 |\n"},
+	}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		"| the proxy is killed | 1 (2) | 3 (4) | 5 (6) | 7 (8) |",
+		"| the machine loses power | 11 (12) | 13 (14) | 15 (16) | 17 (18) |",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in:\n%s", want, section(text, "Takeover"))
+		}
+	}
+}
+
 func TestPageFromSavedResults(t *testing.T) {
 	peers := [2]float64{4, 2}
 	disk, later := resultOf("disk", peers), resultOf("http", peers)

@@ -68,6 +68,22 @@ func TestChartHasTheRatiosToRivals(t *testing.T) {
 	}
 }
 
+func TestABarWithoutAVerdictIsJudgedByItsInterval(t *testing.T) {
+	for cell, want := range map[string]string{
+		"0.86 (0.83-0.89)":           "ahead",
+		"1.10 (1.01-1.20)":           "behind",
+		"0.95 (0.90-1.00)":           "undecided",
+		"1.05 (1.00-1.10)":           "undecided",
+		"0.86 (0.83-0.89) undecided": "undecided", // against another rival
+		"0.86":                       "",
+	} {
+		bar, _ := barOf([]string{"a whole site", "133", cell, "-"})
+		if got := bar.Verdict; got != want {
+			t.Errorf("%s: got %q, want %q", cell, got, want)
+		}
+	}
+}
+
 func TestOnlyTheListingHasTheOlderPenAndTheControl(t *testing.T) {
 	trip := resultOf("trip", [2]float64{4, 2})
 	trip.Contenders = append(trip.Contenders, Contender{"pen", "0.9", Baseline})

@@ -59,8 +59,11 @@ func dropUnusedRuns(text string) string {
 
 func (p page) describeRun(number int) string {
 	main := p.Main()
-	text := fmt.Sprintf(`Rows marked "run %d" were measured on %s (%s), with pen %s`,
-		number, main.Run.Format(time.DateOnly), main.Machine, p.Versions(Subject, "pen"))
+	text := fmt.Sprintf(`Rows marked "run %d" were measured on %s (%s)`, number, main.Run.Format(time.DateOnly), main.Machine)
+	// A case that another program measures records no contenders.
+	if versions := p.Versions(Subject, "pen"); versions != "" {
+		text += ", with pen " + versions
+	}
 	for _, kind := range []string{"haproxy", "nginx", "dnsdist"} {
 		if versions := p.Versions(Peer, kind); versions != "" {
 			text += ", " + kind + " " + versions

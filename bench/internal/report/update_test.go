@@ -36,6 +36,18 @@ func TestUpdateReplacesOnlyTheMeasuredRows(t *testing.T) {
 	}
 }
 
+func TestARunNamesOnlyTheVersionsThatItHasRecorded(t *testing.T) {
+	for want, r := range map[string]Result{
+		"(a machine).": {Case: "takeover"},
+		"(a machine), with pen 1, haproxy 2, nginx 3.": resultOf("trip"),
+	} {
+		r.Machine = "a machine"
+		if got := (page{r}).describeRun(2); !strings.HasSuffix(got, want) {
+			t.Errorf("got %q, want it to end in %q", got, want)
+		}
+	}
+}
+
 // UpdatePage finds a row by its place, so the page must have the tables of the template.
 func TestThePublishedPageHasTheRowsOfTheTemplate(t *testing.T) {
 	has := map[rowKey]bool{}
