@@ -2,12 +2,15 @@ package cluster
 
 import (
 	"context"
+	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"pen/state"
 	"pen/test/racedetector"
 )
 
@@ -25,6 +28,19 @@ func withSickDisks(t *testing.T, nodes int, test func(t *testing.T, c *testClust
 		time.Sleep(time.Second)
 		test(t, c, disks, c.holder())
 	})
+}
+
+// cannotSyncOnRequest makes the node report like a version before 1.4.0, which must not be asked.
+func (n *testNode) cannotSyncOnRequest(t *testing.T) {
+	n.core.Load().peers.checkSync = func(context.Context) bool {
+		t.Error("an older version is asked for a sync, and would close the connection")
+		return false
+	}
+	n.core.Load().peers.report = func() nodeReport {
+		r := n.reports.build()
+		r.SyncsOnRequest = false
+		return r
+	}
 }
 
 // The holder writes first, so it notices the stall while the others still report good disks.
@@ -118,11 +134,7 @@ func TestLeaderStuckBeforeItsFirstCommitResigns(t *testing.T) {
 func TestStuckLeaderBesideOlderNodes(t *testing.T) {
 	withSickDisks(t, 3, func(t *testing.T, c *testCluster, disks []sickDisk, holder int) {
 		for _, n := range c.nodes {
-			n.core.Load().peers.report = func() nodeReport {
-				r := n.reports.build()
-				r.SyncsOnRequest = false
-				return r
-			}
+			n.cannotSyncOnRequest(t)
 		}
 		disks[holder].stall()
 		for _, holds := range []bool{true, false} {
@@ -167,4 +179,103 @@ func TestAStuckLeaderDefersToNoNodeThatCannotBeElected(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestWhoseVoteCounts(t *testing.T) {
+	for _, tt := range []struct {
+		name                string
+		member              MemberStatus
+		wantVote, wantNamed bool // wantNamed: as a voter that cannot vote
+	}{
+		{"a voter", MemberStatus{Role: RoleVoter, Alive: true}, true, false},
+		{"a witness", MemberStatus{Role: RoleWitness, Alive: true}, true, false},
+		{"a learner", MemberStatus{Role: RoleLearner, Alive: true}, false, false},
+		{"a dead voter", MemberStatus{Role: RoleVoter}, false, false},
+		{"a voter with a stuck disk", MemberStatus{Role: RoleVoter, Alive: true, DiskStuck: true}, false, true},
+	} {
+		if got := tt.member.CanVote(); got != tt.wantVote {
+			t.Errorf("%s can vote: got %t, want %t", tt.name, got, tt.wantVote)
+		}
+		s := NodeStatus{Members: []MemberStatus{tt.member}}
+		if got := len(s.UnableVoters()) > 0; got != tt.wantNamed {
+			t.Errorf("%s is named as unable: got %t, want %t", tt.name, got, tt.wantNamed)
+		}
+	}
+	if removed := (NodeStatus{Voters: 3, LiveVoters: 3, NotMemberReason: "removed"}); removed.HearsMajority() {
+		t.Error("a removed node counts the majority of its former cluster")
+	}
+}
+
+// A holder that has resigned cannot take the addresses back while its disk is stuck. The others' faults
+// begin so late that their reports do not show them yet.
+func TestAStuckHolderStaysUnlessItsSuccessorCanBeElected(t *testing.T) {
+	for _, tt := range []struct {
+		name  string
+		nodes int
+		harm  func(c *testCluster, disks []sickDisk, successor, third int)
+	}{
+		{"the third disk stalls", 3, func(_ *testCluster, disks []sickDisk, _, third int) { disks[third].stall() }},
+		{"the third node denies the sync", 3, func(c *testCluster, _ []sickDisk, _, third int) {
+			c.nodes[third].core.Load().peers.checkSync = func(context.Context) bool { return false }
+		}},
+		{"the successor's disk stalls", 5, func(_ *testCluster, disks []sickDisk, successor, _ int) { disks[successor].stall() }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			withSickDisks(t, tt.nodes, func(t *testing.T, c *testCluster, disks []sickDisk, holder int) {
+				n, successor := c.nodes[holder], (holder+1)%tt.nodes
+				for i, other := range c.nodes {
+					other.Self.SetEligible(slices.Contains([]int{holder, successor}, i), "")
+				}
+				disks[holder].stall()
+				go n.Propose(t.Context(), permit(1))
+				time.Sleep(1900 * ms)
+				tt.harm(c, disks, successor, (holder+2)%tt.nodes)
+				time.Sleep(4 * time.Second)
+				if got := n.Lease(); !got.Valid {
+					t.Errorf("got %+v, want a valid lease", got)
+				}
+			})
+		})
+	}
+}
+
+func TestAStuckHolderStaysWhileTheOthersAreCutFromEachOther(t *testing.T) {
+	withSickDisks(t, 3, func(t *testing.T, c *testCluster, disks []sickDisk, holder int) {
+		n := c.nodes[holder]
+		c.cutBetween(c.nodes[(holder+1)%3], c.nodes[(holder+2)%3])
+		time.Sleep(2 * reportLifetime)
+		disks[holder].stall()
+		n.Propose(t.Context(), permit(1))
+		time.Sleep(2 * time.Second)
+		if l, claim := n.Lease(), n.Transfers.Claim(); !l.Valid || claim.Outdone {
+			t.Errorf("got the lease %+v and the claim %+v, want it to hold the addresses", l, claim)
+		}
+	})
+}
+
+func TestAStuckHolderHandsOverAtOnceAndWithItsClients(t *testing.T) {
+	withSickDisks(t, 3, func(t *testing.T, c *testCluster, disks []sickDisk, holder int) {
+		old := c.nodes[holder]
+		old.Self.SetHolderStatus(HolderStatus{Holding: true})
+		old.unreplicated.own = func() state.Command { return visitOf(1) }
+		disks[holder].stall()
+		go old.Propose(t.Context(), permit(1))
+		await(t, "the end of the lease", 3*time.Second, func() bool { return !old.Lease().Valid })
+		time.Sleep(c.hb/2 + 10*ms) // the lease would have expired by then
+		next := slices.IndexFunc(c.nodes, func(n *testNode) bool { return n.Lease().Valid })
+		if next < 0 {
+			t.Fatal("no node has a lease")
+		}
+		if got, want := c.nodes[next].ConsumeUnreplicated(), visitOf(1); !reflect.DeepEqual(got, want) {
+			t.Errorf("the successor has the clients %v, want %v", got, want)
+		}
+		if got := old.Lease(); got.Transferring {
+			t.Errorf("the old holder has %+v, want its transfer to be over", got)
+		}
+		third := c.nodes[3-holder-next]
+		err := old.Transfer(t.Context(), third.ID())
+		if leader, _ := third.Leader(); err == nil && leader != third.ID() {
+			t.Error("the old holder reports a transfer that has moved nothing")
+		}
+	})
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"pen/state"
 	"pen/test/racedetector"
 )
@@ -50,6 +52,36 @@ func TestCatchingUpCoversTheLogAfterASnapshot(t *testing.T) {
 		await(t, "catching up", time.Minute, n.replica.isCaughtUp)
 		if got := len(entries(n)); got != 2 {
 			t.Errorf("it has caught up with %d entries, want 2", got)
+		}
+	})
+}
+
+// Raft counts an entry as applied while the state machine has yet to get it.
+func TestAFollowerHasCaughtUpWhenItsStateHasEveryCommand(t *testing.T) {
+	withPair(t, func(t *testing.T, c *testCluster, leader, _ int) {
+		core := c.nodes[leader].core.Load()
+		c.propose(leader, 1)
+		command := core.raft.LastIndex()
+		must(t, core.raft.Barrier(0).Error())
+		barrier := command + 1
+		compacted := &raftCore{raft: core.raft, logs: raft.NewInmemStore()}
+		for _, tt := range []struct {
+			name            string
+			core            *raftCore
+			applied, target uint64
+			want            bool
+		}{
+			{"the command is applied", core, command, command, true},
+			{"only a barrier follows it", core, command, barrier, true},
+			{"the command is still queued", core, command - 1, barrier, false},
+			{"an entry has not arrived", core, command, barrier + 1, false},
+			{"the barrier is in a snapshot", compacted, command, barrier, true},
+		} {
+			r := newReplica(nil)
+			r.fsm.applied.Store(tt.applied)
+			if got := r.hasApplied(tt.core, tt.target); got != tt.want {
+				t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
+			}
 		}
 	})
 }

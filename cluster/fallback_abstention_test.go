@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/election"
+	"pen/cluster/internal/transport/lan"
 )
 
 // mayFallBack reports whether the node would take the address on a good network.
@@ -81,6 +82,131 @@ func TestFallbackYieldsOnlyIfBothCanVote(t *testing.T) {
 			if holder.Fallback.PeerEvidence().NeedsVote {
 				t.Errorf("the holder yields although disk %d has just stalled", stalled)
 			}
+		})
+	}
+}
+
+func TestFallbackYieldsToANewerLog(t *testing.T) {
+	for _, tt := range []struct {
+		name         string
+		older, stuck bool // of the node with the newer log
+		want         bool
+	}{
+		{name: "both disks work", want: true},
+		{name: "an older version", older: true, want: true},
+		{name: "an older version with a stuck disk", older: true, stuck: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			withSickDisks(t, 2, func(t *testing.T, c *testCluster, disks []sickDisk, leader int) {
+				holder, other := c.nodes[1-leader], c.nodes[leader]
+				if tt.older {
+					other.cannotSyncOnRequest(t)
+					time.Sleep(2 * reportInterval)
+				}
+				c.cutAll()
+				other.Propose(t.Context(), permit(1))
+				await(t, "fallback", time.Second, func() bool { return holder.Fallback.SetActive(true) })
+				if tt.stuck {
+					disks[leader].stall()
+					time.Sleep(6 * time.Second)
+				}
+				c.lan.(*lan.Net).Partition(nil)
+				time.Sleep(time.Second)
+				go holder.core.Load().elector.AnswerPoll(election.Poll{LastTerm: 99, LastIndex: 99}, nil)
+				time.Sleep(c.hb)
+				if got := holder.Fallback.PeerEvidence().NeedsVote; got != tt.want {
+					t.Errorf("the holder yields: got %t, want %t", got, tt.want)
+				}
+			})
+		})
+	}
+}
+
+// If both nodes abstain, or neither does, nobody serves. Node 0 has the better priority.
+func TestWhichNodeServesBesideAStuckDisk(t *testing.T) {
+	unchanged := func(*testNode) {}
+	for _, tt := range []struct {
+		name    string
+		stuck   []int
+		drained bool            // node 1 is
+		change  func(*testNode) // of node 1
+		want    int
+	}{
+		{"the better node's disk", []int{0}, false, unchanged, 1},
+		{"the other node's disk", []int{1}, false, unchanged, 0},
+		{"both disks", []int{0, 1}, false, unchanged, 0},
+		{"the healthy node has no carrier", []int{0}, false, func(n *testNode) { n.Self.SetEligible(false, "no carrier") }, 0},
+		{"it has no settings yet", []int{0}, false, func(n *testNode) { n.Self.SetFitness(Unable(NoSettings)) }, 1},
+		{"it is drained", []int{0}, true, unchanged, 0},
+		{"it is drained, but holds", []int{0}, true, func(n *testNode) { n.Self.SetHolderStatus(HolderStatus{Holding: true}) }, 1},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			withSickDisks(t, 2, func(t *testing.T, c *testCluster, disks []sickDisk, _ int) {
+				c.setPriority(0, 10)
+				if tt.drained {
+					must(t, c.nodes[1].Drain(t.Context(), "ann", "lb1"))
+				}
+				time.Sleep(time.Second)
+				c.cutAll()
+				tt.change(c.nodes[1])
+				for _, i := range tt.stuck {
+					disks[i].stall()
+				}
+				time.Sleep(6 * time.Second)
+				c.lan.(*lan.Net).Partition(nil)
+				time.Sleep(3 * time.Second)
+				for i, n := range c.nodes {
+					if got, want := mayFallBack(n), i == tt.want; got != want {
+						t.Errorf("node %d may fall back: got %t, want %t", i, got, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+// Beside a stuck disk, a term that has ended cannot be followed by another.
+func TestALeaderKeepsATermThatObstructsNoFallback(t *testing.T) {
+	withSickDisks(t, 2, func(t *testing.T, c *testCluster, disks []sickDisk, holder int) {
+		leader, other := c.nodes[holder], c.nodes[1-holder]
+		leader.Fallback.SetEnabled(true)
+		disks[1-holder].stall()
+		time.Sleep(6 * time.Second)
+		keeps := func(when string) {
+			t.Helper()
+			time.Sleep(2 * time.Second)
+			if got := leader.Lease(); !got.Valid {
+				t.Fatalf("%s: got %+v, want a valid lease", when, got)
+			}
+		}
+		keeps("the leader could serve")
+		leader.Self.SetEligible(false, "no carrier")
+		keeps("the other node has fallback disabled")
+		other.Self.SetEligible(false, "no carrier")
+		other.Fallback.SetEnabled(true)
+		keeps("the other node cannot serve either")
+	})
+}
+
+func TestALeaderThatCannotCatchUpMakesWayForFallback(t *testing.T) {
+	for _, tt := range []struct {
+		name             string
+		enabled, holding bool
+		wantLease        bool
+	}{
+		{name: "it holds nothing", enabled: true},
+		{name: "it holds the addresses", enabled: true, holding: true, wantLease: true},
+		{name: "fallback is disabled", wantLease: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			withUncommittedTerm(t, func(t *testing.T, _ *testCluster, leader *testNode, _ func()) {
+				leader.Fallback.SetEnabled(tt.enabled)
+				leader.Self.SetHolderStatus(HolderStatus{Holding: tt.holding})
+				time.Sleep(4 * time.Second)
+				if got := leader.Lease().Valid; got != tt.wantLease {
+					t.Errorf("it has a lease: got %t, want %t", got, tt.wantLease)
+				}
+			})
 		})
 	}
 }

@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"reflect"
 	"testing"
 	"time"
 
+	"pen/internal/base/wait"
 	"pen/state"
 	"pen/test/racedetector"
 )
@@ -50,4 +52,66 @@ func TestOnlyAPairAppliesItsTail(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheTailHasTheUnappliedCommandsInOrder(t *testing.T) {
+	withPair(t, func(t *testing.T, c *testCluster, leader, follower int) {
+		core := c.nodes[follower].core.Load()
+		c.propose(leader, 0)
+		applied := core.raft.LastIndex()
+		c.propose(leader, 1)
+		c.propose(leader, 2)
+		var got []state.Op
+		for _, command := range core.readTail(applied, core.raft.CurrentTerm()).commands {
+			got = append(got, command.Ops[len(command.Ops)-1])
+		}
+		if want := append(permit(1).Ops, permit(2).Ops...); !reflect.DeepEqual(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}
+
+// Each time, the leader dies before it learns that the follower has stored its last change.
+func TestASurvivorServesByItsTailUntilItIsCommitted(t *testing.T) {
+	withSickDisks(t, 2, func(t *testing.T, c *testCluster, disks []sickDisk, leader int) {
+		survivor := c.nodes[1-leader]
+		c.proposeFirstSettings(survivor)
+		for want := 1; want <= 2; want++ {
+			disks[1-leader].stall()
+			go c.nodes[leader].Propose(t.Context(), permit(want))
+			time.Sleep(10 * ms)
+			c.kill(leader)
+			changed := survivor.Watch()
+			disks[1-leader].heal()
+			time.Sleep(time.Second)
+			if got := len(entries(survivor)); got != want || !wait.IsClosed(changed) {
+				t.Fatalf("got %d entries, want %d; the watchers know: %t", got, want, wait.IsClosed(changed))
+			}
+			c.start(leader)
+			time.Sleep(2 * time.Second)
+			if got := len(entries(survivor)); got != want || survivor.Status().Provisional {
+				t.Errorf("with a quorum: got %d entries, want %d; provisional: %t", got, want, survivor.Status().Provisional)
+			}
+			must(t, survivor.Transfer(t.Context(), c.nodes[leader].ID()))
+			time.Sleep(time.Second)
+		}
+	})
+}
+
+// The other two voters may elect a leader that lacks the entry.
+func TestOneOfThreeVotersDoesNotServeByItsTail(t *testing.T) {
+	withSickDisks(t, 3, func(t *testing.T, c *testCluster, disks []sickDisk, leader int) {
+		last := (leader + 1) % 3
+		c.proposeFirstSettings(c.nodes[last])
+		c.kill((leader + 2) % 3)
+		disks[last].stall()
+		go c.nodes[leader].Propose(t.Context(), permit(1))
+		time.Sleep(10 * ms)
+		c.kill(leader)
+		disks[last].heal()
+		time.Sleep(2 * time.Second)
+		if got := len(entries(c.nodes[last])); got != 0 {
+			t.Errorf("got %d entries, want 0", got)
+		}
+	})
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pen/test/racedetector"
@@ -33,6 +34,31 @@ func TestTakeoverOutlivesRestartsUntilThereIsALeader(t *testing.T) {
 		c.holder()
 		if got := restart(); !got.IsZero() {
 			t.Errorf("after a quorum it still reports %v", got)
+		}
+	})
+}
+
+// Raft may still remember the leader during a takeover, and the process may end at any moment.
+func TestOnlyATakeoverIsMarkedAndAtOnce(t *testing.T) {
+	withPair(t, func(t *testing.T, c *testCluster, _, follower int) {
+		f, now := c.nodes[follower].Fallback, time.Now()
+		for _, tt := range []struct {
+			name   string
+			status FallbackStatus
+			want   bool
+		}{
+			{"the incumbent keeps the address", FallbackStatus{Since: now, Incumbent: true}, false},
+			{"its fallback ends", FallbackStatus{}, false},
+			{"a takeover", FallbackStatus{Since: now}, true},
+			{"the gateway answers", FallbackStatus{Since: now, Gateway: true}, true},
+			{"there is a leader again", FallbackStatus{}, false},
+		} {
+			f.SetStatus(tt.status)
+			synctest.Wait()
+			_, err := f.store.Disk.Read(markerName)
+			if got := err == nil; got != tt.want {
+				t.Errorf("%s: the marker exists: got %t, want %t", tt.name, got, tt.want)
+			}
 		}
 	})
 }

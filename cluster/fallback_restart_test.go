@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"testing"
@@ -78,6 +80,96 @@ func TestSavedClientsAreNoOlderThanTheLogAndNoNewerThanTheStop(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Otherwise the clients would lose against the older entries that the log has for them.
+func TestSavedClientsAreDatedByTheLastCommand(t *testing.T) {
+	withPair(t, func(t *testing.T, c *testCluster, _, follower int) {
+		n := c.nodes[follower]
+		c.propose(follower, 1)
+		last := n.View().Time
+		n.Fallback.PrepareRestart(visitOf(1), false)
+		c.kill(follower)
+		time.Sleep(5 * time.Second)
+		saved := c.start(follower).ConsumeSaved(last)
+		if len(saved.Ops) != 1 {
+			t.Fatalf("got %v, want the saved client", saved)
+		}
+		if got := saved.Ops[0].(state.Visits).Clients[0].Ago; got != 0 {
+			t.Errorf("the client came %d s before the last command, want 0", got)
+		}
+	})
+}
+
+func TestWhatAStartTakesFromARestartNote(t *testing.T) {
+	noteOfAge := func(age time.Duration, clients state.Command) []byte {
+		b, err := restartNote{at: time.Now().Add(-age), unwatched: true, clients: clients}.encode()
+		must(t, err)
+		return b
+	}
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		otherFormat := noteOfAge(0, lastClients)
+		otherFormat[len(restartMagic)-1]++
+		otherFormat = otherFormat[:len(otherFormat)-4]
+		otherFormat = binary.BigEndian.AppendUint32(otherFormat, crc32.Checksum(otherFormat, durable.Castagnoli))
+		type taken struct{ resumes, clients bool }
+		c := newTestCluster(t, 2)
+		path := filepath.Join(c.path(0), "cluster", restartName)
+		c.start(0)
+		for _, tt := range []struct {
+			name string
+			note []byte
+			want taken
+		}{
+			{"a fresh note", noteOfAge(0, lastClients), taken{resumes: true, clients: true}},
+			{"no clients", noteOfAge(0, state.Command{}), taken{resumes: true}},
+			{"the clock was set back", noteOfAge(-time.Hour, lastClients), taken{clients: true}},
+			{"the servers' slots may have changed", noteOfAge(clientsWithin, lastClients), taken{}},
+			{"another format", otherFormat, taken{}},
+		} {
+			c.kill(0)
+			must(t, os.WriteFile(path, tt.note, 0o600))
+			n := c.start(0)
+			if got := (taken{n.Fallback.resumes, n.HasSaved()}); got != tt.want {
+				t.Errorf("%s: got %+v, want %+v", tt.name, got, tt.want)
+			}
+		}
+		c.kill(0)
+		must(t, os.MkdirAll(filepath.Join(path, "obstacle"), 0o700))
+		if c.start(0).Fallback.resumes {
+			t.Error("a note that can be neither read nor removed shortens the wait")
+		}
+	})
+}
+
+// The peer sees the exit when the port closes, however long the process takes to end after that.
+func TestASurvivorsSilenceCountsUntilItsPortCloses(t *testing.T) {
+	withPair(t, func(t *testing.T, c *testCluster, leader, follower int) {
+		n := c.nodes[leader]
+		must(t, n.proposer(t.Context())(state.Command{Ops: []state.Op{state.SetLevel{Level: restartLevel}}}))
+		time.Sleep(time.Second)
+		c.kill(follower)
+		time.Sleep(7 * time.Second)
+		for shutdown, want := range map[time.Duration]bool{0: true, 3 * time.Second: false} {
+			n.Fallback.PrepareRestart(state.Command{}, true)
+			closed := time.Now().Add(-shutdown)
+			n.Fallback.leaveRestartNote(closed.Add(-time.Hour), closed)
+			if got, err := n.takeRestartNote(); err != nil || got != want {
+				t.Errorf("after a shutdown of %v, it resumes: got %t, %v; want %t", shutdown, got, err, want)
+			}
+		}
+	})
+}
+
+func TestExitsThatDoNotShortenTheNextWait(t *testing.T) {
+	for name, e := range map[string]PeerEvidence{
+		"it has resumed, and then heard the peer": {Pair: true, Resumes: true, Path: "gossip"},
+		"it is not one of a pair":                 {Silence: time.Hour},
+	} {
+		if e.exitsUnwatched(time.Hour) {
+			t.Errorf("%s: the exit counts as unwatched", name)
+		}
+	}
 }
 
 // This is the other node's part: what a restart relies on.

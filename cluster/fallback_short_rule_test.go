@@ -20,6 +20,7 @@ func TestWhenTheWaitIsShort(t *testing.T) {
 		{"its promise has expired", 100 * ms, func(e *Evidence) { e.HearsUsAge = time.Second }, 700 * ms},
 		{"it has never answered", 100 * ms, func(e *Evidence) { e.HearsUs = false }, 700 * ms},
 		{"the gateway's reply is overdue", 100 * ms, func(e *Evidence) { e.Age = 230 * ms }, never},
+		{"only the peer answers", 100 * ms, func(e *Evidence) { e.Answers, e.HearsUsAge = false, 0 }, never},
 		{"one was lost while probing", 100 * ms, func(e *Evidence) { e.LosslessFor = 229 * ms }, 700 * ms},
 		{"gateway none", 100 * ms, func(e *Evidence) { e.NotRequired = true }, 3 * time.Second},
 	} {
@@ -31,6 +32,24 @@ func TestWhenTheWaitIsShort(t *testing.T) {
 		}
 		if e.Silence != c.want {
 			t.Errorf("%s: it takes over after %v, want %v", c.name, e.Silence, c.want)
+		}
+	}
+}
+
+// With the short hold time, one lost reply of the gateway may cost the address.
+func TestTheHoldTimeIsShortOnlyWhileAFollowerMayRelyOnIt(t *testing.T) {
+	for _, tt := range []struct {
+		name string
+		peer PeerEvidence
+		want time.Duration
+	}{
+		{"the follower has just fallen silent", PeerEvidence{Silence: time.Second}, 230 * ms},
+		{"it has been silent for longer", PeerEvidence{Silence: 1100 * ms}, 500 * ms},
+		{"it has exited", PeerEvidence{ProcessEnded: true}, 500 * ms},
+		{"the peer was the leader", PeerEvidence{Follows: true}, 500 * ms},
+	} {
+		if got := tt.peer.HoldLimit(MinHeartbeat); got != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
 		}
 	}
 }

@@ -24,6 +24,24 @@ func TestFallback(t *testing.T) {
 	rival := func(incumbent, gateway bool) *FallbackStatus {
 		return &FallbackStatus{Since: t0, Incumbent: incumbent, Gateway: gateway}
 	}
+	ordered := free // only an operator's order lets this challenger take the address
+	ordered.Ordered = true
+	ordered.Disabled = true
+	ordered.Claimed = true
+	ordered.Free = false
+	ordered.Answers = false
+	keptOnOrder := ordered
+	keptOnOrder.Holds = HoldsChallenger
+	keptOnOrder.RepliesUnheard = true
+	abstaining := free // a challenger that hears the other node, and has its promise
+	abstaining.Abstains = true
+	abstaining.Silence = 0
+	oldExit := ended // the exit no longer replaces the gateway
+	oldExit.ProcessEndedAge = time.Hour
+	oldExit.Free = true
+	first := kept // the first in rank of two challengers that both hold the address
+	first.Holds = HoldsChallenger
+	first.Fallback = rival(false, true)
 	old := func(e *Evidence) { e.KeepsToHoldTime, e.Silence = false, 3*time.Second }
 	for _, c := range []struct {
 		name string
@@ -51,20 +69,43 @@ func TestFallback(t *testing.T) {
 		{"challenger: frozen a moment ago", free, func(e *Evidence) { e.RunningFor = 199 * ms }, ActWait, "did not run"},
 		{"challenger: quorum_loss hold", free, func(e *Evidence) { e.Disabled = true }, ActWait, "quorum_loss hold"},
 		{"challenger: three voters", free, func(e *Evidence) { e.Pair = false }, ActWait, "two voters"},
+		{"challenger: drained", free, func(e *Evidence) { e.Drained = true }, ActWait, "drained"},
+		{"challenger: a packet filter, and no claim", free, func(e *Evidence) { e.Filtered = true }, ActAcquire, "silent"},
+		{"challenger: a claim has just expired", free, func(e *Evidence) { e.ClaimExpiredFor = 699 * ms }, ActProbe, ""},
+		{"challenger: a claim expired earlier", free, func(e *Evidence) { e.ClaimExpiredFor = 700 * ms }, ActAcquire, ""},
+
+		{"ordered: the other is silent", ordered, func(*Evidence) {}, ActAcquire, "operator"},
+		{"ordered: the other was just heard", ordered, func(e *Evidence) { e.Silence-- }, ActWait, "not been silent"},
+		{"ordered: it has just exited", ordered, func(e *Evidence) { e.Silence, e.ProcessEnded = 0, true }, ActAcquire, ""},
+		{"ordered: it abstains", ordered, func(e *Evidence) { e.Silence, e.Abstains = 0, true }, ActAcquire, ""},
+		{"ordered: frozen a moment ago", ordered, func(e *Evidence) { e.RunningFor = 199 * ms }, ActWait, "did not run"},
+		{"ordered: not eligible", ordered, func(e *Evidence) { e.Eligible = false }, ActWait, "eligible"},
+		{"ordered: drained", ordered, func(e *Evidence) { e.Drained = true }, ActWait, "drained"},
+		{"ordered: no carrier", ordered, func(e *Evidence) { e.Carrier = false }, ActWait, "carrier"},
+		{"ordered: a learner may vote", ordered, func(e *Evidence) { e.Learner = true }, ActWait, "third node"},
+		{"ordered: it holds despite claims", keptOnOrder, func(*Evidence) {}, ActKeep, "operator"},
+		{"ordered: a harmless learner", keptOnOrder, func(e *Evidence) { e.Learner, e.Disabled = true, false }, ActKeep, ""},
+
+		{"promised: nobody has the address", abstaining, func(*Evidence) {}, ActAcquire, "promised"},
+		{"promised: no gateway", abstaining, func(e *Evidence) { e.Answers = false }, ActWait, ""},
+		{"promised: drained", abstaining, func(e *Evidence) { e.Drained = true }, ActWait, "drained"},
+		{"promised: no carrier", abstaining, func(e *Evidence) { e.Carrier = false }, ActWait, "carrier"},
 
 		{"no evidence: the other is of an earlier version", free, func(e *Evidence) { old(e); e.Silence-- }, ActWait, "not been silent for 3s"},
 		{"no evidence: asking then", free, func(e *Evidence) { old(e); e.Free = false }, ActProbe, ""},
 		{"no evidence: later", free, old, ActAcquire, ""},
 		{"no evidence: second in rank", free, func(e *Evidence) { old(e); e.Outranks = true }, ActWait, "4s"},
+		{"no evidence: resuming", free, func(e *Evidence) { old(e); e.Outranks, e.Resumes = true, true }, ActWait, "4s"},
 		{"no evidence: nobody is asked", free, func(e *Evidence) { e.NotRequired = true }, ActWait, "3s"},
-		{"no evidence: nobody is asked, later", free, func(e *Evidence) { e.NotRequired, e.Answers, e.Silence = true, false, 3*time.Second }, ActAcquire, ""},
+		{"no evidence: nobody is asked, later", free, func(e *Evidence) { e.Gateway, e.Silence = Gateway{NotRequired: true}, 3*time.Second }, ActAcquire, ""},
 
 		{"killed: its guard has spoken", ended, func(e *Evidence) { e.AddressFree = true }, ActAcquire, "ended"},
 		{"killed: its guard has spoken, but this node is drained", ended, func(e *Evidence) { e.AddressFree, e.Eligible = true, false }, ActWait, "eligible"},
 		{"killed with its guard: its lease stands", ended, func(e *Evidence) { e.MayHaveLease, e.Free = true, true }, ActWait, "end of its lease"},
 		{"killed with its guard: later", ended, func(*Evidence) {}, ActProbe, "asking"},
 		{"killed with its guard: nobody has it", ended, func(e *Evidence) { e.Free = true }, ActAcquire, "ended"},
-		{"the port is closed by a packet filter", ended, func(e *Evidence) { e.Claimed = true }, ActWait, "claims"},
+		{"the port is closed by a packet filter", ended, func(e *Evidence) { e.Claimed = true }, ActWait, "port is closed"},
+		{"killed long ago, and its port refuses", oldExit, func(e *Evidence) { e.Refuses = true }, ActAcquire, "ended"},
 		{"killed long ago, and no gateway", ended, func(e *Evidence) { e.AddressFree, e.ProcessEndedAge, e.Silence = true, 20*time.Second, 20*time.Second }, ActWait, "no answer of the gateway"},
 		{"killed long ago, and there is no router", ended, func(e *Evidence) { e.AddressFree, e.ProcessEndedAge, e.NoRouter = true, time.Hour, true }, ActAcquire, "ended"},
 
@@ -89,12 +130,18 @@ func TestFallback(t *testing.T) {
 		{"incumbent: a claim by nobody known", kept, func(e *Evidence) { e.Claimed = true }, ActKeep, ""},
 		{"incumbent: the other needs the vote", kept, func(e *Evidence) { e.NeedsVote = true }, ActRelease, "knows more"},
 		{"incumbent: its answers are lost", kept, func(e *Evidence) { e.RepliesUnheard = true }, ActRelease, "does not hear"},
+		{"incumbent: the prober has ended", kept, func(e *Evidence) { e.RepliesUnheard, e.ProcessEnded = true, true }, ActKeep, ""},
 
 		{"conflict: incumbent and challenger", kept, func(e *Evidence) { e.Fallback, e.Outranks = rival(false, true), true }, ActKeep, ""},
 		{"conflict: challenger and incumbent", kept, func(e *Evidence) { e.Holds, e.Fallback = HoldsChallenger, rival(true, true) }, ActRelease, "comes first"},
 		{"conflict: the other has no gateway", kept, func(e *Evidence) { e.Holds, e.Fallback, e.Outranks = HoldsChallenger, rival(true, false), true }, ActKeep, ""},
 		{"conflict: two challengers, first in rank", kept, func(e *Evidence) { e.Holds, e.Fallback = HoldsChallenger, rival(false, true) }, ActKeep, ""},
 		{"conflict: two challengers, second in rank", kept, func(e *Evidence) { e.Holds, e.Fallback, e.Outranks = HoldsChallenger, rival(false, true), true }, ActRelease, ""},
+		{"conflict: the first in rank sees the other's claim", first, func(e *Evidence) { e.Claimed = true }, ActKeep, ""},
+		{"conflict: the first in rank sees its probes", first, func(e *Evidence) { e.RepliesUnheard = true }, ActKeep, ""},
+		{"conflict: its gateway never answered", first, func(e *Evidence) { e.Answers, e.HearsUs = false, true }, ActRelease, "first"},
+		{"conflict: its gateway fell silent", first, func(e *Evidence) { e.Age, e.HearsUs = 500*ms, true }, ActRelease, "first"},
+		{"conflict: it needs no gateway", first, func(e *Evidence) { e.Gateway = Gateway{NotRequired: true} }, ActKeep, ""},
 		{"conflict: only ARP passes, challenger", kept, func(e *Evidence) { e.Holds, e.Claimed = HoldsChallenger, true }, ActRelease, "claims"},
 	} {
 		e := c.from
@@ -147,6 +194,36 @@ func TestFallbackHasOneWinner(t *testing.T) {
 		x, y := DecideFallback(a, 200*ms).Act, DecideFallback(b, 200*ms).Act
 		if (x == ActKeep) == (y == ActKeep) {
 			t.Errorf("%+v: %v, and %+v: %v", a, x, b, y)
+		}
+	}
+}
+
+func TestAHolderYieldsOnlyToProbesThatAnnounceATakeover(t *testing.T) {
+	const hb, firstAge = 200 * ms, 400 * ms
+	for _, tt := range []struct {
+		name    string
+		peer    PeerEvidence
+		lastAge time.Duration
+		want    bool
+	}{
+		{"the peer has never answered", PeerEvidence{}, 0, true},
+		{"it answered before the first probe", PeerEvidence{HearsUs: true, HearsUsAge: firstAge + ms}, 0, true},
+		{"it has answered since", PeerEvidence{HearsUs: true, HearsUsAge: firstAge - ms}, 0, false},
+		{"the probes have stopped", PeerEvidence{}, hb, false},
+	} {
+		if got := tt.peer.MissesReplies(firstAge, tt.lastAge, hb); got != tt.want {
+			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestAClaimAloneIsNotBlamedOnAClosedPort(t *testing.T) {
+	for _, abstains := range []bool{false, true} {
+		e := evidence()
+		e.Claimed = true
+		e.Abstains = abstains
+		if got, want := DecideFallback(e, 200*ms).Why, "another machine claims the address"; got != want {
+			t.Errorf("the other node abstains: %t: got %q, want %q", abstains, got, want)
 		}
 	}
 }

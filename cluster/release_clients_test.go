@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -51,4 +52,16 @@ func TestUnsavedClientsAreTakenOnce(t *testing.T) {
 			t.Errorf("%d warnings, want 3:\n%s", n, said)
 		}
 	})
+}
+
+// A release message that is too long would delay the next holder, which discards its clients anyway.
+func TestAReleaseCarriesOnlyAListOfClientsThatFits(t *testing.T) {
+	for batches, want := range map[int]bool{16: true, 256: false} {
+		visits := slices.Repeat(visitOf(1).Ops[0].(state.Visits).Clients, 1024)
+		command := state.Command{Ops: slices.Repeat([]state.Op{state.Visits{Clients: visits}}, batches)}
+		u := unreplicatedClients{own: func() state.Command { return command }, log: quiet()}
+		if got := u.encode() != nil; got != want {
+			t.Errorf("%d clients are sent: got %t, want %t", batches*len(visits), got, want)
+		}
+	}
 }

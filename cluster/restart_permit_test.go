@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"pen/state"
 	"pen/test/racedetector"
 )
 
@@ -92,4 +93,74 @@ func TestRestartObstacles(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}
+}
+
+func TestWhichMembersDelayARestart(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		change func(a, asker, c *MemberStatus)
+		want   string
+	}{
+		{"a learner", func(_, _, c *MemberStatus) { c.Role = RoleLearner }, "c is not a voter yet"},
+		{"a node that has not joined", func(_, _, c *MemberStatus) { c.Role = RoleAbsent }, "c is not a voter yet"},
+		{"a stuck disk", func(_, _, c *MemberStatus) { c.DiskStuck = true }, "c cannot vote: its disk has failed"},
+		{"the asker's disk is stuck too", func(_, asker, c *MemberStatus) { asker.DiskStuck, c.DiskStuck = true, true }, ""},
+		{"a cut between the others", func(a, _, c *MemberStatus) { c.Unheard = []ID{a.ID} }, "c does not hear a"},
+		{"a cut from the asker", func(_, asker, c *MemberStatus) { c.Unheard = []ID{asker.ID} }, ""},
+		{"a dead node", func(a, _, c *MemberStatus) { a.Alive, c.Unheard = false, []ID{a.ID} }, "a is not heard of"},
+		{"a broken anycast node", func(a, asker, c *MemberStatus) {
+			a.Announcing = true
+			asker.Announcing = true
+			asker.Eligible = false
+			c.Eligible = false
+		}, "c is not ready: unknown"},
+	} {
+		s := NodeStatus{Voters: 3}
+		for i, name := range []string{"a", "b", "c"} {
+			s.Members = append(s.Members, MemberStatus{ID: ID{byte(i + 1)}, Name: name, Role: RoleVoter, Alive: true, Eligible: true})
+		}
+		tt.change(&s.Members[0], &s.Members[1], &s.Members[2])
+		if got := restartObstacle(s, s.Members[1].ID); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestTheOnlyVoterMayRestart(t *testing.T) {
+	only := MemberStatus{ID: ID{1}, Role: RoleVoter, Alive: true, Eligible: true, Holding: true}
+	if got := restartObstacle(NodeStatus{Voters: 1, Members: []MemberStatus{only}}, only.ID); got != "" {
+		t.Errorf("got the obstacle %q, want none", got)
+	}
+}
+
+// A node whose permit has expired asks again, as after a slow transfer.
+func TestTheNodeWithThePermitNeedNotWaitForAnother(t *testing.T) {
+	p := restartPermit{to: ID{1}, given: t0}
+	reelected := NodeStatus{Since: t0.Add(time.Second)}
+	must(t, p.grant(ID{1}, reelected, t0.Add(RestartWithin)))
+}
+
+func TestOnlyALeaderThatKnowsPermitsIsAsked(t *testing.T) {
+	for level, want := range map[state.Level]bool{2: false, 3: true} {
+		var leader peer
+		leader.hello.StateVersion = uint32(level)
+		if got := leader.supportsPermits(); got != want {
+			t.Errorf("state level %d: got %t, want %t", level, got, want)
+		}
+	}
+}
+
+func TestARestartWaitsOnlyForSlowVoters(t *testing.T) {
+	withSickDisks(t, 2, func(t *testing.T, c *testCluster, disks []sickDisk, holder int) {
+		for _, sync := range []time.Duration{0, 500 * ms} {
+			disks[1-holder].slow(sync)
+			c.propose(holder, 1)
+			time.Sleep(time.Second)
+			began := time.Now()
+			c.nodes[holder].AwaitSlowVoters(t.Context())
+			if got := time.Since(began); got < 2*sync || got > 10*sync {
+				t.Errorf("it waits %v, want a few syncs of %v", got, sync)
+			}
+		}
+	})
 }
