@@ -1,9 +1,12 @@
 package main
 
 import (
+	"context"
+	"io"
 	"maps"
 	"slices"
 
+	"pen/internal/admin/control"
 	"pen/internal/config"
 )
 
@@ -62,6 +65,26 @@ func localHelp(words []string, onTerminal bool) string {
 		return config.Help(words[0])
 	}
 	return ""
+}
+
+// helpOnTerminal prints the reply to `help WORD` or `help all`, and returns the exit status. A pen that
+// can be reached answers, since its version may differ. Otherwise penctl prints its own entry.
+func (r *request) helpOnTerminal(ctx context.Context, terminal io.Writer) int {
+	word := r.words[1]
+	if word == "all" {
+		word = ""
+		r.words = r.words[:1]
+	}
+	reply, err := r.Ask(ctx, r.words...)
+	if err != nil {
+		reply = []byte(config.Help(word))
+	}
+	terminal.Write(reply)
+	if control.Refused(reply) {
+		r.addHints(false, terminal)
+		return refused
+	}
+	return done
 }
 
 func isHelpOption(word string) bool { return word == "--help" || word == "-h" }

@@ -100,6 +100,8 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 	case help != "" && r.format != "json":
 		io.WriteString(stdout, help)
 		return done
+	case r.words[0] == "help" && len(r.words) == 2 && r.onTerminal(stdout):
+		return r.helpOnTerminal(ctx, stdout)
 	case r.byDefault && isMissing(r.Addr): // before any file is read or written
 		return r.fail(stderr, os.ErrNotExist)
 	case slices.Equal(r.words, []string{"help", "all"}):

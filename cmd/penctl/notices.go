@@ -9,6 +9,7 @@ import (
 
 	"pen/internal/base/notice"
 	"pen/internal/base/textfmt"
+	"pen/internal/config"
 )
 
 // printNotices prints the warnings and hints that have not been shown yet. Standing advice goes only
@@ -30,10 +31,12 @@ func (r *request) addHints(accepted bool, stdout io.Writer) {
 		text = "in a pipe, status prints HTML; for text, use penctl top"
 	case !accepted && r.diffsFile():
 		text = "diff takes the name of a node; to preview a file, run `penctl apply " + r.words[1] + " check`"
-	default:
-		return
+	case !accepted && len(r.words) == 2 && r.words[0] == "help":
+		text = config.HelpHint(r.words[1])
 	}
-	r.Notices.Add(notice.Notice{Kind: notice.KindHint, Text: text, Standing: true})
+	if text != "" {
+		r.Notices.Add(notice.Notice{Kind: notice.KindHint, Text: text, Standing: true})
+	}
 }
 
 // diffsFile reports whether the command is diff with the name of a file, where a node is expected.

@@ -19,10 +19,14 @@ func typed(t *testing.T, at, command string) (string, int) {
 	if err := unix.IoctlSetWinsize(int(terminal.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 80}); err != nil {
 		t.Fatal(err)
 	}
+	shown := make(chan []byte)
+	go func() { // a long reply does not fit into the terminal's buffer
+		text, _ := io.ReadAll(screen) // it ends with EIO
+		shown <- text
+	}()
 	status := run(t.Context(), strings.Fields(command), at, terminal, terminal)
 	terminal.Close()
-	shown, _ := io.ReadAll(screen) // it ends with EIO
-	return strings.ReplaceAll(string(shown), "\r\n", "\n"), status
+	return strings.ReplaceAll(string(<-shown), "\r\n", "\n"), status
 }
 
 const nodeTable = `cluster shop, seen from pen1: quorum, 2 of 2 alive
