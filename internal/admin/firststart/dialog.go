@@ -54,7 +54,7 @@ func (d *dialog) canRetry() bool { return len(d.given) > 0 }
 
 // complete returns the command line with the missing settings added.
 func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {
-	var options, words []string
+	var options []string
 	say := func(word, value string) { options = append(options, "--"+word+"="+value) }
 
 	known := settings(d.typed)
@@ -69,13 +69,15 @@ func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {
 		}
 	}
 	clustered := len(known.Peers) > 0 || d.typed.Sets("cluster") || d.typed.Sets("vip")
-	if clustered && d.lines != nil && !d.typed.Sets("vip") {
+	hasAddress := d.typed.Sets("vip")
+	if clustered && d.lines != nil && !hasAddress {
 		text, err := d.askAddress(ctx, known.Peers)
 		if err != nil {
 			return nil, err
 		}
 		if text != "" {
 			say("vip", text)
+			hasAddress = true
 		}
 	}
 	if clustered && !d.typed.Sets("cluster") {
@@ -84,28 +86,44 @@ func (d *dialog) complete(ctx context.Context) (*config.CommandLine, error) {
 	if clustered && !d.typed.Sets("cluster_key") {
 		say("cluster-key", keyName)
 	}
+	words, err := d.askService(ctx, hasAddress)
+	if err != nil {
+		return nil, err
+	}
+	return config.ParseArgs(slices.Concat(options, d.args, words))
+}
+
+// askService returns the port and the servers that the command line lacks. A cluster with a virtual
+// address needs neither, since another program on its nodes may serve the clients.
+func (d *dialog) askService(ctx context.Context, hasAddress bool) (words []string, err error) {
+	hasServers := len(d.typed.Servers) > 0 || d.typed.Sets("server")
 	if d.typed.Listen == "" && !d.typed.Sets("listen") {
-		port, err := d.ask(ctx, "Port that clients connect to", "80", func(text string) (string, error) {
+		question := "Port that clients connect to"
+		optional := hasAddress && !hasServers
+		if optional {
+			question += ", or none to only hold the address"
+		}
+		port, err := d.ask(ctx, question, "80", func(text string) (string, error) {
+			if optional && text == "none" {
+				return "", nil
+			}
 			return text, check("--listen=" + text)
 		})
-		if err != nil {
+		if err != nil || port == "" {
 			return nil, err
 		}
 		words = append(words, port)
 	}
-	if len(d.typed.Servers) == 0 && !d.typed.Sets("server") {
-		servers, err := d.ask(ctx, "Servers, HOST or HOST:PORT each", "", func(text string) (string, error) {
-			if text == "" {
-				return "", errors.New("pen forwards clients to them: enter at least one")
-			}
-			return text, checkServers(fields(text))
-		})
-		if err != nil {
-			return nil, err
-		}
-		words = append(words, fields(servers)...)
+	if hasServers {
+		return words, nil
 	}
-	return config.ParseArgs(slices.Concat(options, d.args, words))
+	servers, err := d.ask(ctx, "Servers, HOST or HOST:PORT each", "", func(text string) (string, error) {
+		if text == "" {
+			return "", errors.New("pen forwards clients to them: enter at least one")
+		}
+		return text, checkServers(fields(text))
+	})
+	return append(words, fields(servers)...), err
 }
 
 // askPeers returns the addresses of all nodes, or "" for a standalone node.

@@ -89,6 +89,9 @@ func Run(ctx context.Context, cfg Config) error {
 		d.networks = networks()
 	}
 	if cfg.In != nil {
+		if err := checkWritable(file, name); err != nil { // before the user answers in vain
+			return adviseOnPermission(err)
+		}
 		d.lines = readLines(cfg.In)
 	}
 	for {
@@ -119,11 +122,8 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 		f.start = planStart(name, file, f.site != "", settings(line))
 		report, err := f.write(ctx)
-		if errors.Is(err, fs.ErrPermission) {
-			return fmt.Errorf("%w: run this as root, or name another file with -F", err)
-		}
 		if err != nil {
-			return err
+			return adviseOnPermission(err)
 		}
 		if err := report.WriteText(cfg.Out); err != nil {
 			return err

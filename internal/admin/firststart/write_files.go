@@ -43,24 +43,11 @@ func (f *files) keyIsBeside() bool { return filepath.Base(f.key) == f.key }
 // would, and links them into place only if there is no error. Existing files are left unchanged.
 func (f *files) write(ctx context.Context) (report config.Report, err error) {
 	dir := filepath.Dir(f.path)
-	dirs := []string{dir}
-	if f.instance != "" { // the first instance also needs the directory above its own
-		dirs = []string{filepath.Dir(dir), dir}
-	}
-	for _, dir := range dirs {
-		fresh, err := makeDir(dir)
-		if err != nil {
-			return nil, err
-		}
-		if fresh {
-			defer os.Remove(dir) // fails when there is something in it
-		}
-	}
-	draft, err := os.MkdirTemp(dir, ".pen-init-")
+	draft, removeDraft, err := makeDraft(dir, f.instance)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(draft)) }()
+	defer func() { err = errors.Join(err, removeDraft()) }()
 	if err := os.Chmod(draft, 0o755); err != nil { // the check also runs as the service's user
 		return nil, err
 	}
@@ -109,6 +96,58 @@ func (f *files) write(ctx context.Context) (report config.Report, err error) {
 		return report, nil
 	}
 	return report, f.publish(draft, dir, names)
+}
+
+// makeDraft creates a temporary directory in dir, and dir itself if need be. remove deletes the
+// temporary directory, and the other new ones if they are still empty.
+func makeDraft(dir string, inst instance.Name) (draft string, remove func() error, err error) {
+	dirs := []string{dir}
+	if inst != "" { // the first instance also needs the directory above its own
+		dirs = []string{filepath.Dir(dir), dir}
+	}
+	var made []string
+	removeEmpty := func() {
+		for _, dir := range slices.Backward(made) {
+			os.Remove(dir) // fails when there is something in it
+		}
+	}
+	for _, dir := range dirs {
+		fresh, err := makeDir(dir)
+		if err != nil {
+			removeEmpty()
+			return "", nil, err
+		}
+		if fresh {
+			made = append(made, dir)
+		}
+	}
+	draft, err = os.MkdirTemp(dir, ".pen-init-")
+	if err != nil {
+		removeEmpty()
+		return "", nil, err
+	}
+	remove = func() error {
+		defer removeEmpty()
+		return os.RemoveAll(draft)
+	}
+	return draft, remove, nil
+}
+
+// checkWritable returns the error that write would meet in the directory of file. It leaves nothing behind.
+func checkWritable(file string, inst instance.Name) error {
+	_, remove, err := makeDraft(filepath.Dir(file), inst)
+	if err != nil {
+		return err
+	}
+	return remove()
+}
+
+// adviseOnPermission adds the remedy to an error that says that a file may not be written.
+func adviseOnPermission(err error) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w: run this as root, or name another file with -F", err)
+	}
+	return err
 }
 
 // makeDir creates a directory that the service's user can read, whatever the umask.
