@@ -291,3 +291,46 @@ func TestHeartbeatsAreSentOnlyForATermThatTheNodeLeads(t *testing.T) {
 		expect(t, "that term as a follower", n.sendEntries(&raft.AppendEntriesRequest{Term: 2}), errNotLeader)
 	})
 }
+
+// The lease rests on the remaining follower alone, and must survive the loss of one heartbeat to it.
+func TestAFollowerThatHasFailedGetsNoTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		var toB atomic.Int64
+		h := scriptedSender(t, nil)
+		h.voters = func() int { return 3 }
+		h.ask = func(id raft.ServerID, _ raft.ServerAddress, _ *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) error {
+			if id == "b" {
+				toB.Add(1)
+			} else if time.Since(start) > 100*ms {
+				return errors.New("refused")
+			}
+			return nil
+		}
+		var all sync.WaitGroup
+		calls(h, "b", start.Add(time.Second), &all)
+		calls(h, "c", start.Add(ms), &all) // raft calls once, and then backs off
+		time.Sleep(399 * ms)
+		toB.Store(0)
+		time.Sleep(400 * ms)
+		expect(t, "heartbeats to b in ten rounds", toB.Load(), 10)
+		all.Wait()
+	})
+}
+
+// The timer of the next round may have fired just before close.
+func TestNoHeartbeatFollowsClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var sent atomic.Int64
+		h := scriptedSender(t, func(int) reaction {
+			sent.Add(1)
+			return reaction{}
+		})
+		expect(t, "error", h.heartbeat("b", "", &raft.AppendEntriesRequest{Term: 1}, &raft.AppendEntriesResponse{}), nil)
+		h.close()
+		sent.Store(0)
+		h.beat()
+		time.Sleep(time.Second)
+		expect(t, "heartbeats", sent.Load(), 0)
+	})
+}
