@@ -16,6 +16,7 @@ type Self struct {
 	generation *generation
 	peerList   *atomic.Pointer[peerList]
 	timeout    *heartbeatTimeout
+	moveLog    *moveLog
 	log        *slog.Logger
 
 	status guarded[ownStatus]
@@ -110,6 +111,7 @@ func (s *Self) SetHolderStatus(h HolderStatus) {
 	}
 	if l := c.elector.Lease(); h.Holding && l.Valid {
 		s.recordTenure(tenure{parseID(c.id), l.Term, s.peerList.Load().self.Addr})
+		s.moveLog.noteHolding(h, FallbackStatus{})
 	}
 	if was.Holding != h.Holding || was.Missing != h.Missing || was.Suspension != h.Suspension {
 		c.peers.pushReport()

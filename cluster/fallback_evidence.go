@@ -94,6 +94,9 @@ func (f *Fallback) SetStatus(now FallbackStatus) {
 		}
 		s.fallback = now
 	})
+	if now != (FallbackStatus{}) {
+		f.self.moveLog.noteHolding(was.holder, now)
+	}
 	if c != nil && was.fallback != now {
 		f.statusSet.Send()
 		c.peers.pushReport()

@@ -128,6 +128,7 @@ type FallbackStatus struct {
 	Term      uint64 // the raft term in which the node's fallback began
 	Incumbent bool
 	Gateway   bool // the node's gateway answers, or is not required
+	Ordered   bool // see Evidence.Ordered; it is not sent to the peer
 }
 
 // How long a challenger, the node without the address, waits when it has no proof of the peer's

@@ -95,6 +95,7 @@ type Node struct {
 	members   *memberChanger
 	level     *levelRaiser
 	reports   *reporter
+	moveLog   *moveLog
 
 	cfg       Config
 	log       *slog.Logger

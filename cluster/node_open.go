@@ -165,6 +165,8 @@ func (n *Node) buildParts() {
 		core: core, self: n.Self, peers: n.peers, replica: n.replica, generation: n.generation,
 		timeout: n.timeout, name: name, log: n.log, catchUpDue: wait.NewSignal(),
 	}
+	n.moveLog = &moveLog{leaders: n.leaders, peers: n.peers, timeout: n.timeout, hello: n.mux.Hello, log: n.log}
+	n.Self.moveLog = n.moveLog
 	n.members = &memberChanger{
 		core: core, self: n.Self, peers: n.peers, peerList: list, timeout: n.timeout, removal: &n.removal,
 		name: name, label: n.label, log: n.log,
@@ -184,6 +186,7 @@ func (n *Node) buildParts() {
 		removal: &n.removal, propose: n.Propose, salvage: n.cfg.Salvage, startedAt: n.startedAt, log: n.log,
 	}
 	n.Transfers.pairEvidence = n.Fallback.PeerEvidence
+	n.moveLog.pairEvidence = n.Fallback.PeerEvidence
 	n.reports = &reporter{
 		core: core, self: n.Self, leaders: n.leaders, peers: n.peers, peerList: list, replica: n.replica,
 		moves: &n.Transfers.capacityMoves,

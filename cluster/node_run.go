@@ -166,6 +166,7 @@ func (n *Node) startRaft(ctx context.Context, quiet time.Duration) (*raftCore, e
 	}
 	k.peers.peers = func() []netip.AddrPort { return n.peerList.Load().others(k) }
 	k.peers.report = n.reports.build
+	k.peers.moveLog = n.moveLog
 	k.peers.checkSync = n.store.CheckSync
 	k.peers.onReport = func(h transport.Hello, r nodeReport) bool { return n.reports.receive(k, h, r) }
 	k.peers.onForwarded = func(ctx context.Context, s transport.Stream, m message, body []byte) {

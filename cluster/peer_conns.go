@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/election"
+	"pen/cluster/internal/moves"
 	"pen/cluster/internal/transport"
 	"pen/internal/base/ticks"
 	"pen/internal/base/wait"
@@ -43,6 +44,7 @@ type peerConns struct {
 	onRemoved    func(removal)                                // called when this node was removed
 	unreplicated *unreplicatedClients                         // client visits that travel with a release message; may be nil
 	refillSpares func(ctx context.Context, to netip.AddrPort) // keeps spare raft connections to that peer open
+	moveLog      *moveLog                                     // its news travels as the body of each report
 
 	peersChanged  wait.Signal    // makes peerConns.run reread the peer addresses
 	reportChanged wait.Broadcast // makes every connection send this node's report now
@@ -68,7 +70,7 @@ type peerConn struct {
 
 func newPeerConns(e *election.Elector, s transport.Streams, log *slog.Logger) *peerConns {
 	return &peerConns{
-		streams: s, elector: e, log: log, peersChanged: wait.NewSignal(),
+		streams: s, elector: e, log: log, moveLog: &moveLog{log: log}, peersChanged: wait.NewSignal(),
 		conns: map[string]*peerConn{}, refusals: map[netip.AddrPort]time.Time{},
 	}
 }
@@ -229,16 +231,25 @@ func (p *peerConn) close() {
 	p.waiting = nil
 }
 
+// maxNewsDelay is how long the delivery of news about moves may take. Its ages are wrong by that time,
+// so slower news is sent again.
+const maxNewsDelay = 400 * time.Millisecond
+
 // sendReports sends this node's report periodically, and at once after pushReport. The replies serve as
 // keepalives.
 func (p *peerConns) sendReports(ctx context.Context, k *peerConn) {
+	var delivered moves.Version
 	for {
 		wake := p.reportChanged.Next()
 		n, said := p.report(), time.Now()
-		r, err := p.call(ctx, k, message{Report: &n})
+		news, version := p.moveLog.record.News(delivered, said)
+		r, err := p.callWith(ctx, k, message{Report: &n}, news)
 		if err != nil {
 			k.conn.Close()
 			return
+		}
+		if time.Since(said) < maxNewsDelay {
+			delivered = version
 		}
 		if r.Counts && n.Timing != nil {
 			p.elector.RecordConfirmation(k.hello, *n.Timing)
@@ -400,6 +411,7 @@ func (p *peerConns) serve(ctx context.Context, s transport.Stream) {
 				r.Abstains = p.abstain(s.Hello.Node)
 			}
 			say(r)
+			p.moveLog.receive(s.Hello, *m.Report, body)
 		case m.Removed != nil && p.onRemoved != nil:
 			p.onRemoved(*m.Removed)
 			say(reply{Yes: true})

@@ -255,9 +255,14 @@ func (t *Transfers) runTransfer(ctx context.Context, c *raftCore, plan transferP
 			return err
 		}
 	}
-	switch err := t.endLease(ctx, c, plan, w); {
-	case errors.Is(err, errCalledOff):
+	fitness, _ := t.self.fitness(t.self.status.load(), time.Now()) // read it now: a node without its lease is never fit
+	err := t.endLease(ctx, c, plan, w)
+	if errors.Is(err, errCalledOff) {
 		return err
+	}
+	t.self.moveLog.noteYield(causeOfTransfer(plan, fitness, t.exiting.Load()))
+	c.peers.pushReport()
+	switch {
 	case err != nil && plan.raftBlocked:
 		return err // ctx has ended
 	case err != nil:

@@ -20,6 +20,12 @@ const (
 	HandBack               // the suspended last holder should get the addresses back
 )
 
+// The values of Decision.Why for a Transfer from a leader without a fault.
+const (
+	PriorityReason = "another has a better priority"
+	UnlistedReason = "not listed any more"
+)
+
 // Decision is an Action with its details.
 type Decision struct {
 	Action Action
@@ -47,10 +53,10 @@ func (s Situation) Decide() Decision {
 		d.Gain = !s.criteria(best).MustMove
 	case s.PreemptionDue:
 		prefers = s.CouldSucceed
-		d.Why = "another has a better priority"
+		d.Why = PriorityReason
 	case s.Self.Unlisted:
 		prefers = s.CouldSucceed
-		d.Why = "not listed any more"
+		d.Why = UnlistedReason
 	}
 	switch {
 	case prefers(best):

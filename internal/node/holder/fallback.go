@@ -402,7 +402,13 @@ func (f *Fallback) evaluate(now time.Time) time.Duration {
 	}
 	self := cluster.FallbackStatus{}
 	if withoutQuorum(right) {
-		self = cluster.FallbackStatus{Since: since, Term: grant.Term, Incumbent: right == cluster.HoldsIncumbent, Gateway: e.SeesGateway(f.heartbeat)}
+		self = cluster.FallbackStatus{
+			Since:     since,
+			Term:      grant.Term,
+			Incumbent: right == cluster.HoldsIncumbent,
+			Gateway:   e.SeesGateway(f.heartbeat),
+			Ordered:   e.Ordered,
+		}
 		if e.Fallback != nil {
 			f.Announce()
 		}
