@@ -292,7 +292,7 @@ func holderText(c *facts.Cluster, now time.Time) string {
 		text += " for " + facts.Span(int64(now.Sub(*c.Since)/time.Second))
 	}
 	if m := c.Move; m != nil {
-		text += fmt.Sprintf(", moved from %s: %s", m.From, cmp.Or(m.Why, "unknown"))
+		text += fmt.Sprintf(", moved from %s: %s", m.From, m.Explanation())
 	}
 	return text
 }

@@ -30,10 +30,9 @@ func (s *clusterStatus) anycastText() string {
 // none is left.
 func (s *clusterStatus) anycastProblems() (all []facts.Problem) {
 	if some, _ := s.announcing(); some == 0 {
-		all = append(all, facts.Problem{
-			Kind: facts.NoHolder, Severe: true, Text: notServed + "no node announces the anycast address",
-			Why: "clients get no response", Fix: "penctl cluster shows for each node why it does not",
-		})
+		p := s.outage("announces the anycast address")
+		p.Fix = "penctl cluster shows for each node why it does not"
+		all = append(all, p)
 	}
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Alive &&

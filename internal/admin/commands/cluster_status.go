@@ -52,6 +52,7 @@ type clusterStatus struct {
 	keyFile   string // of `cluster_key`
 	unit      string // of systemd
 	peers     []config.Peer
+	moves     []cluster.Move // see Handler.moves
 
 	Anycast *holder.AnycastStatus `json:"anycast,omitempty"` // on this node; nil: it has no such address
 	anycast bool                  // the cluster has such addresses
@@ -94,6 +95,7 @@ func (h *Handler) clusterStatus() *clusterStatus {
 	}
 	s.onePasses, s.keyFile, s.unit = h.Local().Tracking.ExpectOne, h.Local().ClusterKey, h.Local().Instance.Unit()
 	s.peers = h.Local().Peers
+	s.moves = h.moves()
 	s.self().Fallback = self.Role.Fallback
 	s.dropStaleHolders()
 	return s

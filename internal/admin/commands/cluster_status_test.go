@@ -35,6 +35,7 @@ func three() *clusterStatus {
 	s.Self, s.Leader = s.Members[1].ID, holder.ID.String()
 	s.LeaderChanges = 2
 	s.LastChange = cluster.LeaderChange{From: s.Members[2].ID.String(), To: s.Leader, At: now.Add(-time.Minute), Term: 7, Reason: "released"}
+	s.moves = []cluster.Move{{From: s.LastChange.From, To: s.Leader, At: s.LastChange.At, Term: 7, Reason: "released"}}
 	return s
 }
 
@@ -129,7 +130,7 @@ func TestClusterTableForgetsWhatIsMended(t *testing.T) {
 func TestClusterTableOfNoMember(t *testing.T) {
 	s := three()
 	s.NotMemberReason, s.Quorum, s.Leader, s.LeaderChanges = "removed by ann; it takes part again when it is started again", false, "", 0
-	s.LastChange = cluster.LeaderChange{}
+	s.moves = nil
 	s.Members[0].Leader, s.Members[0].Holding = false, false
 	self := &s.Members[1]
 	self.Role, self.Eligible, self.Why = "absent", false, s.NotMemberReason
@@ -151,7 +152,7 @@ pen2*  absent  not in the cluster  10.0.0.12:7950  0     99       0    no: remov
 
 func TestAMoveFromANodeThatIsGone(t *testing.T) {
 	s := three()
-	s.LastChange.From = "7d51873b28fb709be8797f5719845115"
+	s.moves[0].From = "7d51873b28fb709be8797f5719845115"
 	if got := tableOf(t, s); !strings.Contains(got, "the last from a node that is gone (7d51873b) to pen1 ") {
 		t.Error(got)
 	}

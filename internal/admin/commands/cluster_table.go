@@ -119,16 +119,16 @@ func (s *clusterStatus) holderText() string {
 }
 
 func (s *clusterStatus) movesText() string {
-	text, m := fmt.Sprintf("moves %d", s.LeaderChanges), s.LastChange
+	text, m := fmt.Sprintf("moves %d", s.LeaderChanges), s.lastMove()
 	if s.LeaderChanges == 0 {
 		text += " since this node started"
 	}
-	if m.To == "" {
+	if m == nil {
 		return text
 	}
-	// The move may predate this node's start, if the leader has reported it.
+	// The move may predate this node's start, if another node has reported it.
 	return text + fmt.Sprintf(", the last from %s to %s %s in term %d: %s",
-		s.formerName(m.From), s.formerName(m.To), s.ago(m.At), m.Term, cmp.Or(m.Reason, "unknown"))
+		m.From, m.To, s.ago(m.At), m.Term, m.Explanation())
 }
 
 // replicationText says how much client affinity would be lost if the holder died now.

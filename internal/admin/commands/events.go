@@ -77,22 +77,7 @@ func (h *Handler) Events(ctx context.Context) (all []facts.Event, silent []strin
 func (m memberNode) nodeEvents(ctx context.Context) (all []facts.Event, silent []string) {
 	s := m.clusterStatus()
 	theirs, silent := m.refusalsOfOthers(ctx, s)
-	return slices.Concat(m.moveEvents(s), m.refusalEvents(s.name(s.Self.String())), theirs), silent
-}
-
-func (h *Handler) moveEvents(s *clusterStatus) (all []facts.Event) {
-	for _, m := range h.node.LeaderChanges() {
-		why := cmp.Or(m.Reason, "unknown")
-		to := s.formerName(m.To)
-		all = append(all, facts.Event{
-			Time: m.At,
-			Kind: facts.EventMove,
-			To:   to,
-			Why:  why,
-			Text: fmt.Sprintf("from %s to %s: %s", s.formerName(m.From), to, why),
-		})
-	}
-	return all
+	return slices.Concat(s.moveEvents(), m.refusalEvents(s.name(s.Self.String())), theirs), silent
 }
 
 // Limits for showing a change with many operations. `cluster log` has all of it.

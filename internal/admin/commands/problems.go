@@ -65,7 +65,11 @@ func markService(s *facts.Service, ofCluster, ofServices []facts.Problem) {
 	s.Level = facts.OK
 	for _, p := range ofCluster {
 		if p.Severe && (p.Service == "" || p.Service == s.Name) {
-			s.Level, s.Text = facts.Critical, notServed+strings.TrimPrefix(p.Text, notServed)
+			s.Level = facts.Critical
+			s.Text = p.Text
+			if !strings.HasPrefix(p.Text, notServedHere) {
+				s.Text = notServed + strings.TrimPrefix(p.Text, notServed)
+			}
 			return
 		}
 	}

@@ -27,14 +27,9 @@ func (s *clusterStatus) problems(virtual bool) (all []facts.Problem) {
 	unserved := virtual && s.Holder == ""
 	quorum := s.Quorum && s.NotMemberReason == "" && s.Voters > 0
 	if unserved {
-		p := facts.Problem{
-			Kind: facts.NoHolder, Severe: true, Text: notServed + "no node holds the address",
-			Why: "clients get no response",
-		}
+		p := s.outage("holds the address")
 		if quorum {
 			p.Fix = "penctl cluster shows for each node why it is not eligible"
-		} else {
-			p.Why += ", unless other nodes have a quorum that this one cannot reach"
 		}
 		all = append(all, p)
 	}
@@ -56,6 +51,17 @@ func (s *clusterStatus) problems(virtual bool) (all []facts.Problem) {
 		all = append(all, facts.Problem{Kind: facts.ClusterWarning, Text: "this node does not know the cluster's settings yet", Fix: "penctl cluster shows what it waits for"})
 	}
 	return all
+}
+
+// outage returns the problem that no node is known to do what clients need, such as "holds the address".
+// A node without a majority may itself be the one that is cut off, so it speaks only for itself.
+func (s *clusterStatus) outage(does string) facts.Problem {
+	p := facts.Problem{Kind: facts.NoHolder, Severe: true, Text: notServed + "no node " + does, Why: "clients get no response"}
+	if !s.HearsMajority() {
+		p.Text = notServedHere + "this node has no majority, and cannot tell whether another " + does
+		p.Why += ", unless a node that this one cannot reach serves them"
+	}
+	return p
 }
 
 // unheldProblem names the addresses that the holder lacks.

@@ -13,6 +13,9 @@ import (
 
 const notServed = "not served: "
 
+// notServedHere replaces notServed where another node may be serving.
+const notServedHere = "not served here: "
+
 // servedText says what the clients of a service get.
 func servedText(f *facts.Service) string {
 	p, hindered := clientProblem(f)

@@ -171,8 +171,13 @@ func TestProblemsOfACluster(t *testing.T) {
 			s.Address.Losses, s.Address.Conflicts = 3, []vip.Conflict{{Last: s.Now.Add(-time.Hour)}, {Last: s.Now, Remnant: true}}
 		}},
 		{
-			name: "no quorum", change: func(s *clusterStatus) { noQuorum(s); s.Members[0].Holding = false }, text: "critical not served: no node holds the address",
-			want: []string{"critical no_holder not served: no node holds the address", "critical no_quorum no quorum, 1 of 3 nodes alive", silent},
+			name: "no quorum", change: func(s *clusterStatus) { noQuorum(s); s.Members[0].Holding = false },
+			text: "critical not served here: this node has no majority, and cannot tell whether another holds the address",
+			want: []string{
+				"critical no_holder not served here: this node has no majority, and cannot tell whether another holds the address",
+				"critical no_quorum no quorum, 1 of 3 nodes alive",
+				silent,
+			},
 		},
 		{
 			name: "the holder lacks an address", text: "critical not served: no node holds 10.0.0.11",

@@ -26,6 +26,7 @@ type Event struct {
 	To      string    `json:"to,omitempty"`     // the node to which the addresses have moved
 	Why     string    `json:"why,omitempty"`    // the reason in a word
 	Text    string    `json:"text"`             // what has happened, in words
+	Cause   string    `json:"cause,omitempty"`  // see Move.Cause
 
 	// CheckPort is the health_port at which the server has failed, if its clients use another port.
 	CheckPort uint16 `json:"-"`
