@@ -51,6 +51,7 @@ func (m *machine) keepsInTouch(o *machine) bool {
 
 // judgeHolding demands that a holder without a reason to stop leaves the addresses only to a successor.
 func (s *site) judgeHolding() {
+	s.noteTenures()
 	for _, m := range s.machines {
 		m.soundSince = since(m.soundSince, m.listens() && !m.upgrading && m.passes() && m.isSound())
 		m.storingSince = since(m.storingSince, m.runs() && m.hasWorkingDisk() && !m.blank)

@@ -20,6 +20,7 @@ func (m *machine) wipe() {
 	m.kill()
 	m.loseVisits()
 	m.dirs++
+	m.installs++
 	m.disk, m.drained = s.newDisk(), min(m.drained, maybe)
 	for i, c := range s.changes {
 		if c.forcedOn == m {

@@ -38,6 +38,8 @@ const (
 	catchesUp  invariant = "21 returning holder"
 	onePrimary invariant = "22 one primary"
 
+	trueMoves invariant = "23 moves"
+
 	runs invariant = "unexpected exit"
 )
 
@@ -103,6 +105,7 @@ func (s *site) watchClients() {
 		progress.Add(1)
 		s.judgeHolding()
 		s.noteReasonsToMove()
+		s.spreadTenures()
 		if s.is("database") {
 			s.usePool()
 		}
@@ -161,6 +164,7 @@ func (s *site) rest() {
 	s.eventually(durable, deadline, s.wrongSettings)
 	s.eventually(durable, deadline, s.tornRevision)
 	s.eventually(reported, deadline, s.unreported)
+	s.eventually(trueMoves, deadline, s.wrongMoves)
 	s.endRest()
 }
 

@@ -27,8 +27,10 @@ type machine struct {
 	name     string
 	file     file
 	disk     disk
-	dirs     int  // numbers its data directories
-	blank    bool // it is reinstalled, and not known to have a vote again
+	dirs     int     // numbers its data directories
+	installs int     // how often it was reinstalled
+	tenure   *tenure // its latest; nil: none
+	blank    bool    // it is reinstalled, and not known to have a vote again
 
 	off, isolated, noServers, noRoute, noToken bool
 	noCarrier                                  bool // it is isolated, and knows it

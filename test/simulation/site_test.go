@@ -41,6 +41,7 @@ type site struct {
 	provider       map[netip.Addr]*machine
 	providerFailed map[*machine]time.Time
 	notifiedHolder *machine
+	tenures        []*tenure // in the order of their beginning
 
 	lastEvent   string
 	lastEventAt time.Time
