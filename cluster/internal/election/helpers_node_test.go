@@ -172,6 +172,16 @@ func (n *testNode) sleepUntil(millis int) {
 	synctest.Wait()
 }
 
+// awaitSignal fails the test if the signal does not come within ten seconds.
+func (n *testNode) awaitSignal(what string, signal <-chan struct{}) {
+	n.t.Helper()
+	select {
+	case <-signal:
+	case <-time.After(10 * time.Second):
+		n.t.Fatalf("got no signal of %s", what)
+	}
+}
+
 // schedule calls f at the given time.
 func (n *testNode) schedule(millis int, f func()) { time.AfterFunc(time.Until(n.time(millis)), f) }
 

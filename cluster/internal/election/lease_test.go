@@ -24,16 +24,16 @@ func TestALeaseLastsWhileAQuorumReplies(t *testing.T) {
 
 		changed = n.WatchLease()
 		n.sleepUntil(200)
-		<-n.LeaseRenewed
+		n.awaitSignal("a renewal", n.LeaseRenewed)
 		for sent := 200; sent < 1000; sent += 40 {
-			<-n.LeaseRenewed
+			n.awaitSignal("a renewal", n.LeaseRenewed)
 			expect(t, "time of the renewal", n.now(), sent+30)
 			expect(t, "end of the lease", n.millis(n.Lease().Until), sent+100)
 		}
 		expect(t, "a change is signalled meanwhile", wait.IsClosed(changed), false)
 
 		n.everyPeer(heartbeatRequest, noReply)
-		<-changed
+		n.awaitSignal("the end of the lease", changed)
 		expect(t, "time of the signal for the end", n.now(), 960+100)
 		expect(t, "valid afterwards", n.Lease().Valid, false)
 	})
@@ -45,8 +45,8 @@ func TestOneRoundOfHeartbeatsRenewsOnce(t *testing.T) {
 		n.c.react(heartbeatRequest, reaction{delay: 5 * ms})
 		n.stand()
 		n.sleepUntil(200)
-		<-n.LeaseRenewed
-		<-n.LeaseRenewed
+		n.awaitSignal("a renewal", n.LeaseRenewed)
+		n.awaitSignal("a renewal", n.LeaseRenewed)
 		expect(t, "time of the next renewal", n.now(), 240)
 	})
 }

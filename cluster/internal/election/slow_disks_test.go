@@ -41,7 +41,7 @@ func TestAnElectionOnSlowDisksIsWonAtTheFirstAttempt(t *testing.T) {
 			expect(t, "the report says that the node campaigns", n.Pace().Campaigns, true)
 			expect(t, "reports so far", n.announced.Load(), 1)
 
-			<-n.WatchLease()
+			n.awaitSignal("a lease", n.WatchLease())
 			time.Sleep(20 * ms)
 			expect(t, "term of the lease", n.Lease().Term, 2)
 			expect(t, "the report says that the leader campaigns", n.Pace().Campaigns, false)
@@ -61,7 +61,7 @@ func TestRaftsTimerIsSuspendedBeforeTheCandidateWrites(t *testing.T) {
 			n.disk.voteSync.Store(int64(700 * ms))
 			n.everyPeer(pollRequest, reaction{refuses: true})
 			n.everyPeer(voteRequest, reaction{delay: 100 * ms})
-			<-n.WatchLease()
+			n.awaitSignal("a lease", n.WatchLease())
 			expect(t, "term of the lease", n.Lease().Term, 2)
 		})
 	}
