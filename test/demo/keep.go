@@ -42,7 +42,8 @@ func (d demo) hints(holder *lab.Node, page net.Addr) {
 	who, enter := " as root", ""
 	if inUserNamespace() {
 		who = ""
-		enter = fmt.Sprintf("    nsenter --target %d --user --mount --preserve-credentials\n", os.Getpid())
+		// Without a program, nsenter starts a login shell, which resets PATH.
+		enter = fmt.Sprintf("    nsenter --target %d --user --mount --preserve-credentials $SHELL\n", os.Getpid())
 	}
 	d.say(`
 The status page is at http://%[1]s/
@@ -52,6 +53,7 @@ Try these in another terminal%[2]s:
     export PATH=%[3]s:$PATH:/usr/sbin PENCTL=%[4]s
     penctl top
     penctl edit               # below web2, add: server web3 10.0.1.3:80
+    penctl rebalance          # moves some of the sticky clients to web3
     penctl rollback
     penctl cluster transfer   # another node takes the address
     kill -9 PID               # %[5]s

@@ -110,6 +110,9 @@ func TestEndsByItself(t *testing.T) {
 	if strings.Contains(text, "no standby could") {
 		t.Errorf("it seems to deny that the connection has survived:\n%s", text)
 	}
+	if strings.Contains(text, "APPLIED") {
+		t.Errorf("the table of nodes has all its columns, and is too wide:\n%s", text)
+	}
 	checkQuotation(t, text)
 }
 
@@ -201,6 +204,10 @@ func TestKeep(t *testing.T) {
 			awaitPage(t, url, "<title>")
 			penctl("edit")
 			awaitPage(t, url+"api/v1", `"web9"`)
+			penctl(find(`penctl (rebalance)`))
+			if as != nil {
+				checkShellFindsPenctl(t, as, find(`(export PATH.*)`), find(`(nsenter .*)`))
+			}
 			penctl("rollback")
 			awaitPage(t, url+"api/v1", `"web2"`)
 
@@ -221,6 +228,20 @@ func TestKeep(t *testing.T) {
 			p.Process.Signal(syscall.SIGINT)
 			p.end(t)
 		})
+	}
+}
+
+// checkShellFindsPenctl types two of the hints, and looks for penctl in the shell that the second starts.
+func checkShellFindsPenctl(t *testing.T, as *syscall.SysProcAttr, export, enter string) {
+	t.Helper()
+	cmd := exec.Command("sh", "-c", export+"; "+enter)
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "SHELL=/bin/sh"}
+	cmd.Stdin = strings.NewReader("command -v penctl\n")
+	cmd.SysProcAttr = as
+	cmd.Dir = "/"
+	out, err := cmd.CombinedOutput()
+	if got, want := strings.TrimSpace(string(out)), filepath.Join(rig.Bin(t), "penctl"); got != want {
+		t.Errorf("after %s: got %q and %v, want %q", enter, got, err, want)
 	}
 }
 

@@ -162,6 +162,7 @@ func (d demo) command(ctx context.Context, n *lab.Node, words ...string) error {
 		return err
 	}
 	text = survivalLine.ReplaceAllString(text, "")
+	text = nodeTable.ReplaceAllStringFunc(text, narrowTable)
 	text = changedSettings.ReplaceAllString(text, "[the list of changed settings is left out]\n")
 	d.say("\n%s# penctl %s\n%s", n.Name, strings.Join(words, " "), strings.TrimSpace(text))
 	return nil
