@@ -69,9 +69,15 @@ func TestPageCharts(t *testing.T) {
 			[]string{"Mean response time of the slowest server in the last 10 minutes: at most 214 ms"},
 		},
 		{
-			"moves of the last ten minutes are marked with the new holder",
+			"moves of the last ten minutes are marked, and only the last names the new holder",
 			`return marks(["10.0.0.10"], event("move", "a", 601), event("move", "b", 450), event("server", "", 300), event("move", "c", 60))`,
-			[]string{"to b 25% 10%", "to c 90% 0%"},
+			[]string{" 25% 10%", "to c 90% 0%"},
+		},
+		{
+			"a move loses its name when the next one comes",
+			`const first = event("move", "b", 450);
+			return [...marks(["10.0.0.10"], first), ...marks(["10.0.0.10"], first, event("move", "c", 60))]`,
+			[]string{"to b 25% 0%", " 25% 10%", "to c 90% 0%"},
 		},
 		{
 			"without a virtual address, a new leader moves no traffic",

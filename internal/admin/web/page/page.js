@@ -179,8 +179,8 @@ function showFigure(e, samples, failures, format) {
 
 let moves = []; // the events of the kind "move", oldest first
 
-// showMoves marks each move of the address in a chart with the name of the new holder. A mark
-// reaches to the next move, so that a name is cut short instead of running into the next one.
+// showMoves marks each move of the address in a chart. Only the last mark names the new holder,
+// since close marks have no room for names. A mark reaches to the next move, for its tooltip.
 function showMoves(e, n) {
   const position = (move) => Math.min(100, 100 - (100 * (new Date(n.time) - new Date(move.time))) / chartMillis);
   const shown = n.cluster?.addresses.length ? moves.filter((move) => position(move) >= 0) : [];
@@ -189,7 +189,7 @@ function showMoves(e, n) {
     mark.style.left = `${position(move)}%`;
     mark.style.right = `${next ? 100 - position(next) : 0}%`;
     mark.title = `Move ${move.text}`;
-    tell(mark.children[0], `to ${move.to}`);
+    tell(mark.children[0], next ? "" : `to ${move.to}`);
   });
 }
 
