@@ -145,12 +145,16 @@ PEERS ?= bin/peers
 # The Go that we ship, and OpenSSL's own defaults: a machine's policy on curves can slow the peers down.
 bench: export GOTOOLCHAIN = $(TOOLCHAIN)
 bench: export OPENSSL_CONF = /dev/null
-bench: build ## beside haproxy, nginx, dnsdist and keepalived, in about 50 minutes (root); writes docs/benchmarks.md
+bench: build ## beside haproxy, nginx, dnsdist and keepalived, in about 50 minutes (root); writes docs/benchmarks.md, or only the rows of CASES
 	.ci/peers bench
 	go build -trimpath -o bin/ ./bench ./bench/clients ./bench/failover ./bench/large
 	[ -z '$(PEERS)' ] || [ -x '$(PEERS)/haproxy' ] || bench/unpack-peers '$(PEERS)'
+ifdef CASES
+	bin/bench -peers '$(PEERS)' -baseline '$(BASELINE)' -run '$(CASES)' -update docs/benchmarks.md
+else
 	go test -vet=off -count=1 -timeout 0 ./test/parity/clusters -run Table -table 3 -pen '$(CURDIR)/bin'
 	bin/bench -peers '$(PEERS)' -baseline '$(BASELINE)' -page docs/benchmarks.md
+endif
 
 FAULTS ?= 1000
 SEED ?= 0

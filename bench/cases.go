@@ -37,6 +37,8 @@ type benchmark struct {
 	Reload             bool        // a reload does
 	Idlers, Remembered int         // clients that are connected, and that are in the affinity table
 
+	capacity
+
 	Rounds       int
 	WarmUp, Time time.Duration // of one round
 
@@ -62,12 +64,13 @@ func (b benchmark) KeepsIdlers() bool { return b.Memory || b.Idlers > 0 }
 // isOwnPeer reports whether pen with a feature is compared to pen without it.
 func (b benchmark) isOwnPeer() bool { return b.Password || b.Keys > 0 }
 
-// hasBaseline reports whether an older pen takes part. A crowd takes too long to prepare.
-func (b benchmark) hasBaseline() bool { return !b.isOwnPeer() && b.Idlers == 0 }
+// hasBaseline reports whether an older pen takes part. A crowd takes too long to prepare, and
+// so does a turn at the capacity.
+func (b benchmark) hasBaseline() bool { return !b.isOwnPeer() && b.Idlers == 0 && b.Share == 0 }
 
 // roundsPerStart is 1, unless the processes take too long to prepare for each round.
 func (b benchmark) roundsPerStart() int {
-	if b.Survive || b.Remembered > 0 {
+	if b.Survive || b.Remembered > 0 || b.Share > 0 {
 		return b.Rounds
 	}
 	return 1
@@ -78,6 +81,9 @@ func (b benchmark) timeLimit(contenders int) time.Duration {
 	limit := b.WarmUp + b.Time + 2*patience
 	if b.Turn > 0 || b.Slice > 0 || b.Memory || b.Survive {
 		limit += time.Duration(contenders) * (patience + time.Duration(b.roundsPerStart())*b.Time)
+	}
+	if b.Share > 0 { // each turn may be repeated
+		limit += time.Duration(2*contenders*b.Rounds) * (b.Ramp + b.WarmUp + b.Time + patience/4)
 	}
 	return limit
 }

@@ -34,7 +34,9 @@ func (o options) contenders(b benchmark) (all []contender, err error) {
 		all = append(all, contender{report.Contender{Kind: kind, Role: role}, path})
 	}
 	add(pen, report.Subject, filepath.Join(o.bin, pen))
-	add(pen, report.Control, filepath.Join(o.bin, pen))
+	if b.Share == 0 { // a turn at the capacity takes too long, and has a proof of its own
+		add(pen, report.Control, filepath.Join(o.bin, pen))
+	}
 	if o.baseline != "" && b.hasBaseline() {
 		add(pen, report.Baseline, filepath.Join(o.baseline, pen))
 	}

@@ -43,6 +43,7 @@ func isolatedRounds(ctx context.Context, b benchmark, contenders []contender) (r
 		return r, err
 	}
 	defer os.RemoveAll(dir)
+	defer removeQuotas(dir)
 	j, err := newJob(b, contenders, dir)
 	if err != nil {
 		return r, err

@@ -56,12 +56,16 @@ func parseOptions(args []string, stderr io.Writer) (o options, err error) {
 	pattern := flags.String("run", ".*", "only the cases whose whole names match this `regexp`: "+strings.Join(names, " "))
 	rounds := flags.Uint("rounds", 0, "the number of rounds, instead of each case's own")
 	duration := flags.Duration("time", 0, "the length of a round, instead of each case's own")
+	share := flags.Uint("share", 0, "the `percent` of a core for each proxy of a capacity case, instead of its own; 100: no limit")
 	few := flags.Bool("few", false, "use a hundredth of the idle and remembered clients, to try a case out")
 	if err := cli.Parse(flags, args); err != nil {
 		return o, err
 	}
 	if *duration < 0 {
 		return o, errors.New("-time must not be negative")
+	}
+	if *share > 100 || (*share > 0 && *share < minShare) {
+		return o, fmt.Errorf("-share must be from %d to 100", minShare)
 	}
 	selected, err := regexp.Compile("^(" + *pattern + ")$")
 	if err != nil {
@@ -70,6 +74,9 @@ func parseOptions(args []string, stderr io.Writer) (o options, err error) {
 	for _, b := range benchmarks() {
 		if selected.MatchString(b.Name) {
 			b.Rounds, b.Time = cmp.Or(int(*rounds), b.Rounds), cmp.Or(*duration, b.Time)
+			if b.Share > 0 {
+				b.Share = cmp.Or(int(*share), b.Share)
+			}
 			if *few {
 				b.shrinkCrowds(100)
 			}
@@ -107,7 +114,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		r := store.Load(b.Name)
 		results = append(results, r)
 		fmt.Fprintln(stdout, r)
-		if r.Error != "" {
+		if r.Error != "" || r.Flaw() != "" {
 			failures = append(failures, fmt.Errorf("%s has no result", b.Name))
 		}
 	}
@@ -132,7 +139,7 @@ func (o options) measure(ctx context.Context, b benchmark, runBegan time.Time, p
 	began := time.Now()
 	var err error
 	if b.Command != nil {
-		r.Markdown, err = o.runCommand(ctx, b, progress)
+		err = o.runCommand(ctx, b, &r, progress)
 	} else {
 		err = o.runRounds(ctx, b, &r)
 	}
@@ -143,7 +150,13 @@ func (o options) measure(ctx context.Context, b benchmark, runBegan time.Time, p
 	return r
 }
 
-func (o options) runCommand(ctx context.Context, b benchmark, progress io.Writer) (report.Markdown, error) {
+// runCommand records the version of pen, since the other programs print only their figures.
+func (o options) runCommand(ctx context.Context, b benchmark, r *report.Result, progress io.Writer) error {
+	subject := contender{report.Contender{Kind: pen, Role: report.Subject}, filepath.Join(o.bin, pen)}
+	if err := subject.identify(); err != nil {
+		return err
+	}
+	r.Contenders = []report.Contender{subject.Contender}
 	args := slices.Concat(b.Command[1:], []string{"-bin=" + o.bin, fmt.Sprint("-rounds=", b.Rounds)})
 	if b.Command[0] == "large" { // the others measure no older pen
 		args = append(args, "-baseline="+o.baseline)
@@ -152,10 +165,11 @@ func (o options) runCommand(ctx context.Context, b benchmark, progress io.Writer
 	cmd.Stderr = progress
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it has namespaces to remove
 	text, err := cmd.Output()
+	r.Markdown = report.Markdown(text)
 	if err != nil {
-		err = fmt.Errorf("%s: %w", cmd, err)
+		return fmt.Errorf("%s: %w", cmd, err)
 	}
-	return report.Markdown(text), err
+	return nil
 }
 
 // runRounds repeats one failed round, and gives up at the second.

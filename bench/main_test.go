@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestBadOptions(t *testing.T) {
-	for _, args := range []string{"-run (", "-run tri", "-rounds -1", "-time -1s", "stray"} {
+	for _, args := range []string{"-run (", "-run tri", "-rounds -1", "-time -1s", "-share 9", "-share 101", "stray"} {
 		if _, err := parseOptions(strings.Fields(args), io.Discard); err == nil {
 			t.Errorf("%s: got no error", args)
 		}

@@ -52,6 +52,8 @@ func runChild(role string) error {
 
 func (j job) measure() ([]report.Round, error) {
 	switch b := j.Case; {
+	case b.Share > 0:
+		return j.measureCapacity()
 	case b.Turn > 0:
 		return j.measureLatency()
 	case b.Survive:

@@ -24,6 +24,8 @@ func (r Result) String() string {
 		for i, p := range percentiles {
 			r.latency(i).listValues(&b, p.name, "µs")
 		}
+	case first.Turns != nil:
+		r.listTurns(&b)
 	case first.Memory != nil:
 		for i, stage := range stages {
 			r.memory(i).listValues(&b, stage, "KiB")

@@ -90,13 +90,25 @@ func (p page) Exceptions() string {
 			continue
 		}
 		if !r.Run.Equal(p.Main().Run) {
-			all = append(all, fmt.Sprintf("`%s` is from a separate run on %s", r.Case, r.Run.Format(time.DateOnly)))
+			all = append(all, r.describeSeparateRun(p.Main()))
 		}
 		if r.Repeated != "" {
 			all = append(all, fmt.Sprintf("a failed round of `%s` was repeated", r.Case))
 		}
 	}
 	return strings.Join(all, "; ")
+}
+
+// describeSeparateRun also names the machine and the pen, where they differ from those of the main run.
+func (r Result) describeSeparateRun(main Result) string {
+	text := fmt.Sprintf("`%s` is from a separate run on %s", r.Case, r.Run.Format(time.DateOnly))
+	if r.Machine != main.Machine {
+		text += " (" + r.Machine + ")"
+	}
+	if version := (page{r}).Versions(Subject, "pen"); version != "" && version != (page{main}).Versions(Subject, "pen") {
+		text += ", with pen " + version
+	}
+	return text
 }
 
 // Versions lists the versions of a program that were measured in a role.

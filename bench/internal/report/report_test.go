@@ -89,6 +89,20 @@ func TestEachTakeoverComesFromItsOwnCase(t *testing.T) {
 	}
 }
 
+func TestASeparateRunNamesWhatDiffers(t *testing.T) {
+	main, same, other := resultOf("main"), resultOf("same"), resultOf("other")
+	other.Machine = "4 CPUs"
+	other.Contenders[0].Version = "9"
+	for want, r := range map[string]Result{
+		"`same` is from a separate run on 0001-01-01":                       same,
+		"`other` is from a separate run on 0001-01-01 (4 CPUs), with pen 9": other,
+	} {
+		if got := r.describeSeparateRun(main); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestPageFromSavedResults(t *testing.T) {
 	peers := [2]float64{4, 2}
 	disk, later := resultOf("disk", peers), resultOf("http", peers)

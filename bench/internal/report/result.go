@@ -55,6 +55,7 @@ type Round struct {
 	Direct  float64   // if Used is the whole machine's: its CPU seconds for the work without a proxy
 	Latency []Latency // by contender, instead of Used
 	Memory  []Memory  // the same
+	Turns   []Turn    // the same
 }
 
 // A Result is one case, with either Rounds or Markdown.

@@ -60,7 +60,7 @@ func dropUnusedRuns(text string) string {
 func (p page) describeRun(number int) string {
 	main := p.Main()
 	text := fmt.Sprintf(`Rows marked "run %d" were measured on %s (%s)`, number, main.Run.Format(time.DateOnly), main.Machine)
-	// A case that another program measures records no contenders.
+	// A case that fails before it starts records no contenders.
 	if versions := p.Versions(Subject, "pen"); versions != "" {
 		text += ", with pen " + versions
 	}

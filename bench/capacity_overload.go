@@ -1,0 +1,56 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"pen/bench/internal/load"
+	"pen/bench/internal/report"
+)
+
+// overloadRound offers each proxy twice as many new TLS clients as the pen under test can serve.
+func (j job) overloadRound(proxies []limited) (r report.Round, err error) {
+	most, err := j.h2loadTurn(proxies[0])
+	if err != nil {
+		return r, err
+	}
+	if most.Failed > 0 || most.Answered == 0 {
+		return r, fmt.Errorf("measure the capacity for handshakes: %s %s", proxies[0].ID, most.Flaw())
+	}
+	offered := 2 * most.Rate() * most.Share
+	return capacityRound(len(proxies), func(i int) (report.Turn, error) { return j.overloadTurn(proxies[i], offered) })
+}
+
+func (j job) overloadTurn(p limited, offered float64) (t report.Turn, err error) {
+	clients, err := load.NewOverload(j.Case.Shape, localClients, p.Listen)
+	if err != nil {
+		return t, err
+	}
+	if err := p.quota.limit(j.Case.Share); err != nil {
+		return t, err
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { clients.Run(ctx, offered) })
+
+	time.Sleep(j.Case.WarmUp)
+	before := clients.Tally()
+	began, beginErr := j.read(p)
+	time.Sleep(j.Case.Time)
+	t, endErr := j.turnSince(began, p)
+	t.Answered = clients.Tally().Served - before.Served
+
+	stop()
+	liftErr := p.quota.limit(100)
+	running.Wait()
+	after := clients.Tally()
+	t.Offered = offered
+	t.Failed = after.Failed
+	t.Wait = (after.Waited - before.Waited).Seconds() / float64(max(1, after.Answered-before.Answered))
+	return t, errors.Join(beginErr, endErr, liftErr)
+}
