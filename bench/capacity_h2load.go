@@ -150,7 +150,7 @@ func (j job) followNewConnections(p limited, h *h2load) (t report.Turn, err erro
 // followKeptConnections observes the period after the warm-up. In this mode, h2load reports no
 // failure when a connection breaks, so its connections are counted shortly before the end.
 func (j job) followKeptConnections(p limited, h *h2load) (t report.Turn, err error) {
-	const countingTime = 50 * time.Millisecond
+	const countingTime = 100 * time.Millisecond
 	if err := h.skipPast("Warm-up started"); err != nil {
 		return t, err
 	}
