@@ -85,3 +85,17 @@ func TestAFollowerHasCaughtUpWhenItsStateHasEveryCommand(t *testing.T) {
 		}
 	})
 }
+
+// In an idle cluster, no command follows the entries with which a term begins.
+func TestAFollowerCatchesUpWithoutAnotherCommand(t *testing.T) {
+	withPair(t, func(t *testing.T, c *testCluster, leader, follower int) {
+		core := c.nodes[follower].core.Load()
+		r := newReplica(nil)
+		r.fsm.applied.Store(core.raft.LastIndex())
+		r.onLeaderApplied(core.raft.LastIndex() + 1)
+		go r.awaitCaughtUp(t.Context(), core)
+		time.Sleep(ms)
+		must(t, c.nodes[leader].core.Load().raft.Barrier(0).Error())
+		await(t, "catching up", 2*time.Second, r.isCaughtUp)
+	})
+}

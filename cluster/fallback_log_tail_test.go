@@ -61,6 +61,10 @@ func TestTheTailHasTheUnappliedCommandsInOrder(t *testing.T) {
 		applied := core.raft.LastIndex()
 		c.propose(leader, 1)
 		c.propose(leader, 2)
+		// A command without a request id would take effect twice while raft applies the tail.
+		unnamed, err := permit(3).Append(nil)
+		must(t, err)
+		must(t, c.nodes[leader].core.Load().raft.Apply(unnamed, 0).Error())
 		var got []state.Op
 		for _, command := range core.readTail(applied, core.raft.CurrentTerm()).commands {
 			got = append(got, command.Ops[len(command.Ops)-1])

@@ -72,6 +72,18 @@ func TestASlowerSuccessorCatchesUpUnderLoad(t *testing.T) {
 	})
 }
 
+// Raft gives the transfer up before the successor has stored its own vote.
+func TestATransferWaitsForTheCampaignOfASlowSuccessor(t *testing.T) {
+	withSickDisks(t, 3, func(t *testing.T, c *testCluster, disks []sickDisk, holder int) {
+		successor := (holder + 1) % 3
+		c.releaseOnRequest(holder)
+		disks[successor].slow(500 * ms)
+		c.propose(holder, 1)
+		time.Sleep(2 * time.Second)
+		must(t, c.nodes[holder].Transfer(t.Context(), c.nodes[successor].ID()))
+	})
+}
+
 func TestOnlyAnExitingHolderAcceptsASuccessorThatHoldsFewer(t *testing.T) {
 	withPair(t, func(t *testing.T, c *testCluster, leader, follower int) {
 		n := c.nodes[leader]
