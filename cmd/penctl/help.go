@@ -79,7 +79,7 @@ func (r *request) helpOnTerminal(ctx context.Context, terminal io.Writer) int {
 	if err != nil {
 		reply = []byte(config.Help(word))
 	}
-	terminal.Write(reply)
+	_, _ = terminal.Write(reply) // the terminal may be gone
 	if control.Refused(reply) {
 		r.addHints(false, terminal)
 		return refused
