@@ -22,19 +22,20 @@ func (d demo) keep(ctx context.Context, page net.Listener) error {
 	if err != nil {
 		return err
 	}
-	// The holder comes first, because the node that was killed has no record of the takeover.
-	nodes := slices.Concat([]*lab.Node{holder}, d.Nodes)
+	// The hints suggest pulling the holder's cable, so the page and PENCTL use a standby.
+	nodes := slices.DeleteFunc(slices.Clone(d.Nodes), func(n *lab.Node) bool { return n == holder })
+	nodes = append(nodes, holder)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { relay(ctx, page, nodes) })
-	d.hints(holder, page.Addr())
+	d.hints(holder, nodes[0], page.Addr())
 	for i := 0; sleep(ctx, 100*time.Millisecond) == nil; i++ {
 		_, _, _ = d.Fetch(i % clients) // the user may be breaking the cluster on purpose
 	}
 	return nil
 }
 
-func (d demo) hints(holder *lab.Node, page net.Addr) {
+func (d demo) hints(holder, standby *lab.Node, page net.Addr) {
 	var pids []string
 	for _, n := range d.Nodes {
 		pids = append(pids, fmt.Sprintf("%s: %d", n.Name, d.pens[n].Pid))
@@ -59,12 +60,12 @@ Try these in another terminal%[2]s:
     kill -9 PID               # %[5]s
 
 PENCTL names the socket of %[6]s; the other nodes' directories are beside its own.
-To send a request, or to pull the cable of %[6]s:
+To send a request, or to pull the cable of %[11]s, the holder:
 
 %[7]s    ip netns exec %[8]s curl http://%[9]s/
     ip netns exec %[10]s ip link set eth0 down
 
 The cluster runs until Ctrl-C.`,
-		page, who, d.bin, control(holder), strings.Join(pids, ", "),
-		holder.Name, enter, d.ClientNamespace(), lab.VIP, holder.Namespace)
+		page, who, d.bin, control(standby), strings.Join(pids, ", "),
+		standby.Name, enter, d.ClientNamespace(), lab.VIP, holder.Namespace, holder.Name)
 }

@@ -211,6 +211,15 @@ func TestKeep(t *testing.T) {
 			penctl("rollback")
 			awaitPage(t, url+"api/v1", `"web2"`)
 
+			if as == nil {
+				hint := strings.Fields(find(`(ip netns .* eth0 down)`))
+				if out, err := exec.Command(hint[0], hint[1:]...).CombinedOutput(); err != nil {
+					t.Fatalf("%s: %v\n%s", hint, err, out)
+				}
+				awaitPage(t, url+"api/v1", `"last_move":{"from":"`+find(`cable of (pen\d)`))
+				penctl("rebalance") // it needs a quorum
+			}
+
 			// The relay has led to this node so far.
 			pid, _ := strconv.Atoi(find(find(`socket of (pen\d)`) + `: (\d+)`))
 			if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {

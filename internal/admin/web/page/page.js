@@ -244,7 +244,8 @@ function showCluster(n) {
   if (c.holder && c.since) text += ` for ${since(n.time, c.since)}`;
   if (text) text += ".";
   const move = c.last_move;
-  tell($("move"), move ? `Last move ${since(n.time, move.at)} ago, from ${move.from} to ${move.to}: ${move.why || "reason unknown"}.` : "");
+  const cause = move?.cause ? ` (${move.cause})` : "";
+  tell($("move"), move ? `Last move ${since(n.time, move.at)} ago, from ${move.from} to ${move.to}: ${move.why || "reason unknown"}${cause}.` : "");
   if (c.holder && c.holder !== n.node && n.figures_of === n.node) text += ` ${c.holder} does not report its statistics; those below are from ${n.node}.`;
   tell($("holder"), text);
   tell($("quorum"), `cluster ${c.name}, ${c.members.filter((m) => m.alive).length} of ${c.members.length} alive`);
