@@ -23,6 +23,7 @@ type benchmark struct {
 	RSA     bool // instead of ECDSA
 	DNS     bool // the settings of the DNS recipe
 	Auth    bool // a gateway is asked about each request
+	Divert  bool // four `divert` lines match no request
 	Site    bool // sticky cookies and an access log
 
 	Timing string        // of pen's clusters, if not the default
@@ -62,7 +63,7 @@ func (b benchmark) IsWebSocket() bool { return b.Protocol == load.WebSocket }
 func (b benchmark) KeepsIdlers() bool { return b.Memory || b.Idlers > 0 }
 
 // isOwnPeer reports whether pen with a feature is compared to pen without it.
-func (b benchmark) isOwnPeer() bool { return b.Password || b.Keys > 0 }
+func (b benchmark) isOwnPeer() bool { return b.Password || b.Keys > 0 || b.Divert }
 
 // hasBaseline reports whether an older pen takes part. A crowd takes too long to prepare, and
 // so does a turn at the capacity.
@@ -116,6 +117,7 @@ func benchmarks() []benchmark {
 		{Name: "http-new", Shape: load.Shape{Life: 1, Each: 1}},
 		{Name: "http-basic", Shape: load.Shape{Password: true}, Peers: []string{}},
 		{Name: "http-key", Shape: load.Shape{Keys: 1000}, ServerCount: 10, Peers: []string{}},
+		{Name: "http-divert", Divert: true, Peers: []string{}},
 		{Name: "http-auth", Auth: true, Peers: []string{nginx}},
 		{Name: "https", Shape: https},
 		{Name: "tls-down", Shape: load.Shape{TLS: true, Down: load.MaxBody, Workers: 8, Each: 1}},

@@ -54,6 +54,9 @@ func (in *instance) ChecksPasswords() bool { return in.Password && in.Role != re
 // HashesKey reports whether the instance balances by a key. Its peer is a pen that is sticky by address.
 func (in *instance) HashesKey() bool { return in.Keys > 0 && in.Role != report.Peer }
 
+// Diverts reports whether the instance has `divert` lines. Its peer is a pen with a route instead.
+func (in *instance) Diverts() bool { return in.Divert && in.Role != report.Peer }
+
 // Users writes the file for `auth basic`, and returns its name.
 func (in *instance) Users() (string, error) { return in.configure("users") }
 

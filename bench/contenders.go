@@ -40,7 +40,7 @@ func (o options) contenders(b benchmark) (all []contender, err error) {
 	if o.baseline != "" && b.hasBaseline() {
 		add(pen, report.Baseline, filepath.Join(o.baseline, pen))
 	}
-	if b.isOwnPeer() { // see ChecksPasswords and HashesKey
+	if b.isOwnPeer() { // see ChecksPasswords, HashesKey and Diverts
 		add(pen, report.Peer, filepath.Join(o.bin, pen))
 	}
 	for _, kind := range b.Peers {

@@ -20,6 +20,7 @@ import (
 type terms struct {
 	service *frontend
 	routes  weak.Pointer[route.Table] // identifies the routes, for arrival.mayBypass
+	diverts uint64                    // a hash of the `divert` lines
 	servers uint64                    // hash of the servers of the service and of its route targets
 	ended   bool                      // new clients no longer come to this service in this process
 
@@ -78,6 +79,7 @@ func newTerms(f *frontend, view *state.View, sv *state.Service, store *certs.Sto
 		}
 	}
 	t.servers = hashOf(servers)
+	t.diverts = hashOf(sv.Diverts)
 	if list := view.List(s.ProxyIn); list != nil {
 		t.proxies = hashOf(list.Entries)
 	}
@@ -106,7 +108,7 @@ func (t *terms) trustsSameProxies(o *terms) bool {
 }
 
 func (t *terms) leadsToSame(o *terms) bool {
-	return t.routes == o.routes && t.servers == o.servers
+	return t.routes == o.routes && t.diverts == o.diverts && t.servers == o.servers
 }
 
 // agree reports whether a connection begins in the same way under the terms t and o.

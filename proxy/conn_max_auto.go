@@ -47,8 +47,8 @@ func (o *Options) connClaims(view *state.View) (taken, open int) {
 
 func countRouteTargets(sv *state.Service) int {
 	targets := map[string]bool{}
-	for _, r := range sv.Routes {
-		targets[r.To] = true
+	for to := range sv.RouteTargets() {
+		targets[to] = true
 	}
 	return len(targets)
 }

@@ -56,7 +56,7 @@ func isSetting(o Op, level Level) bool {
 	switch o.(type) {
 	case AddService, RemoveService, Set, SetServer, RemoveServer, AppendACL, ClearACL, SetNode, SetLevel, SetRoute, SetHeader, SetRestriction, SetDiscovery, SetBan, RemoveACLEntry:
 		return true
-	case SetNumbers, Rebalance, SetHealthHeader:
+	case SetNumbers, Rebalance, SetHealthHeader, SetDivert:
 		return true
 	case AppendNamedACL, RemoveNamedACL:
 		return level >= 3

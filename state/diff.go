@@ -92,6 +92,9 @@ func diffService(from, to *Service) []Op {
 	for _, o := range diffRoutes(from, to) {
 		ops = append(ops, o)
 	}
+	for _, o := range diffDiverts(from, to) {
+		ops = append(ops, o)
+	}
 	return ops
 }
 

@@ -93,6 +93,10 @@ var anyOp = rapid.OneOf(
 			rapid.SampledFrom([]string{"Via", "via", "X-A", "TE"}).Draw(t, "name"), rapid.SampledFrom([]string{"", "a", "b $host", "$client_cert", "$client_cert_dn"}).Draw(t, "value"),
 		}}
 	}),
+	op(func(t *rapid.T) SetDivert {
+		conditions := []Condition{{Methods: "PUT POST"}, {Methods: "POST PUT"}, {Header: "A"}, {Header: "a", Text: "b c"}, {Header: "A:"}}
+		return SetDivert{Rule: Divert{rapid.SampledFrom(conditions).Draw(t, "condition"), anyName.Draw(t, "target")}}
+	}),
 	op(func(t *rapid.T) SetHealthHeader {
 		return SetHealthHeader{Header: HealthHeader{
 			rapid.SampledFrom([]string{"Via", "via", "X-A", "Host"}).Draw(t, "name"), rapid.SampledFrom([]string{"", "a", "b $c"}).Draw(t, "value"),

@@ -99,7 +99,7 @@ func (r *restorer) settings(b []byte) error {
 	for _, o := range c.Ops {
 		switch o.(type) {
 		case Set, SetServer, SetNumbers, AppendACL, AppendNamedACL,
-			SetRoute, SetHeader, SetHealthHeader, SetRestriction,
+			SetRoute, SetDivert, SetHeader, SetHealthHeader, SetRestriction,
 			PutCertificate, AddRevision, SetDiscovery, SetTarget, SetBan:
 		default:
 			return fmt.Errorf("%v: does not belong here", o)

@@ -17,7 +17,7 @@ func (c *checks) skippedRoutes(s *state.Service) {
 	}
 	var ours []parsedRoute
 	for _, to := range c.View.Reachable(s) {
-		if to.Name == s.Name || to.Listen.Text == "" || len(to.Routes) == 0 {
+		if !hasOwnRoutes(to, s) {
 			continue
 		}
 		if ours == nil {
@@ -29,6 +29,11 @@ func (c *checks) skippedRoutes(s *state.Service) {
 				skip.by.pattern, skip.skipped.pattern, to.Name, skip.lacking, skip.skipped.Route)
 		}
 	}
+}
+
+// hasOwnRoutes reports whether to, a target of the service from, listens and routes its own clients.
+func hasOwnRoutes(to, from *state.Service) bool {
+	return to.Name != from.Name && to.Listen.Text != "" && len(to.Routes) > 0
 }
 
 type skippedRoute struct {

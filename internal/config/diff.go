@@ -68,6 +68,8 @@ func Subjects(o state.Op) string {
 		return named(o.Service, o.Rule.Subject())
 	case state.SetRoute:
 		return named(o.Service, "route "+o.Pattern)
+	case state.SetDivert: // one subject for all lines, since their order matters
+		return named(o.Service, "divert")
 	case state.SetDiscovery:
 		return named(o.Service, "discover "+o.Name)
 	case state.AddService:

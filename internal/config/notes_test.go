@@ -73,6 +73,7 @@ func TestExamplesOfKeywordsPassTheCheck(t *testing.T) {
 	before := map[string]string{ // by keyword, else by topic
 		"http": site + "http\n", "routes": site + "http\n", "tls": site + "ssl_certificate a.pem\n",
 		"cluster": address + site, "addresses": address + site, "moves": address + site, "tracking": address + site,
+		"divert":  "service api\nserver a 10.0.0.2:80\nservice www\nlisten 80\nhttp\nserver a 10.0.0.1:80\n",
 		"anycast": cluster + site, "stored_config": cluster + "control /run/pen/ctl\n",
 		"client_from": site + "http\nacl cdn permit 198.51.100.0/24\n", "request_rate": site + "http\n", "restrictions": site + "http\n",
 	}

@@ -40,7 +40,7 @@ func (c *CommandLine) overridingOptions() map[string]*Statement {
 // file, and servers, routes, header rules and access lists, which accumulate.
 func (s *Statement) replacesEarlier() bool {
 	switch s.Keyword.Name {
-	case "acl", "discover", "emergency", "abuse", "header", "include", "path", "route", "server", "service":
+	case "acl", "discover", "divert", "emergency", "abuse", "header", "include", "path", "route", "server", "service":
 		return false
 	}
 	return (s.Keyword.Kind == KindReplicated || s.Keyword.Kind == KindLocal) &&

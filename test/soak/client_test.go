@@ -178,7 +178,7 @@ func (cl *client) appendRequest(out []byte, c *call) []byte {
 		version = "1.0"
 	}
 	out = fmt.Appendf(out, "%s %s HTTP/%s\r\nHost: soak\r\nCookie: %s\r\n", c.method, c.path(), version, cl.cookieField(c))
-	out = fmt.Appendf(out, "X-Forwarded-For: %s\r\n", c.visitor())
+	out = fmt.Appendf(out, "X-Forwarded-For: %s\r\nX-Service: %d\r\n", c.visitor(), c.service)
 	if c.asksToClose {
 		out = append(out, "Connection: close\r\n"...)
 	}
@@ -260,6 +260,7 @@ func (cl *client) sendStream(ctx context.Context, c *call) {
 	}
 	r, _ := http.NewRequestWithContext(ctx, c.method, "http://soak"+c.path(), body)
 	r.Header.Set("X-Forwarded-For", c.visitor())
+	r.Header.Set("X-Service", fmt.Sprint(c.service))
 	r.Header.Set("Cookie", cl.cookieField(c))
 	if cl.protocol == grpc {
 		r.Header.Set("Content-Type", "application/grpc")

@@ -125,7 +125,7 @@ func (w *world) judgeFailure(c *call) outcome {
 	repeats := (c.method == "GET" || c.method == "HEAD") && c.protocol != grpc && (c.protocol == streams || w.alwaysShares())
 	exposed := c.protocol == grpc || !c.first && !repeats
 	// Without the newer keywords, pen refuses as the original does: by a close.
-	closedTersely := !ran && c.response == nil && !w.reuse && !w.cdn && !w.routes && !c.protocol.multiplexes()
+	closedTersely := !ran && c.response == nil && !w.reuse && !w.cdn && !w.routes && !w.httpErrors && !c.protocol.multiplexes()
 	switch {
 	case c.abandoned:
 		return behindLast

@@ -68,6 +68,7 @@ type round struct {
 type plan struct {
 	seed                       uint64
 	tls, reuse, cookie, routes bool
+	diverts, httpErrors        bool // with diverts, the first service listens and divert takes the place of the routes
 	roundRobin, oneLoop, queue bool
 	weighted, backup           bool
 	cdn                        bool // client_from and request_rate
@@ -116,6 +117,8 @@ func newPlan(seed uint64) *plan {
 		roundRobin: oneIn(2), oneLoop: oneIn(3), max: pick(r, 0, 0, 1, 2, 4),
 	}
 	p.weighted, p.backup = seed%8 == 3, seed%7 == 6 // not in the fixed seeds that 1.2.0 can play
+	p.httpErrors = p.weighted || p.backup
+	p.diverts = p.routes && p.httpErrors
 	p.cdn = seed%4 == 3
 	if seed%3 == 0 {
 		p.bulk = bulkPerRound
@@ -236,14 +239,16 @@ func (p *plan) config(b rig.Block, d dialing) string {
 		line(p.cdn, "acl cdn permit 127.0.0.0/8\nclient_from X-Forwarded-For cdn\nrequest_rate %d/86400", rounds*callsPerRound*len(p.clients))
 		line(p.seed%2 == 0, "path /closed deny\npath / request_rate %d/86400 count", callsPerRound)
 		line(p.tls, "ssl_certificate site.pem")
+		line(p.httpErrors, "http_errors")
+		line(p.diverts, "divert header X-Service 1 s1")
 	}
-	if p.routes {
+	if p.routes && !p.diverts {
 		line(true, "service entry\nroute */0 s0\nroute */1%s s1", []string{"", "*", "/*"}[p.seed%3])
 		entry()
 	}
 	for service := range p.services() {
 		line(true, "service s%d\nblacklist 0\nhealth none\ntimeout 600\nqueue_timeout 600", service)
-		if !p.routes {
+		if !p.routes || (p.diverts && service == 0) {
 			entry()
 		}
 		line(p.reuse, "http_reuse")

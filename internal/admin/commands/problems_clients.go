@@ -74,6 +74,9 @@ func addSettingFacts(f *facts.Service, v *state.View, s *state.Service) {
 			f.RouteStatuses[pattern] = cmp.Or(int(to.HTTP.Respond), to.HTTP.RedirectTo.Status)
 		}
 	}
+	for _, d := range s.Diverts {
+		f.Diverts = append(f.Diverts, facts.Divert{Condition: d.Condition.String(), Service: d.To})
+	}
 	switch {
 	case s.TLS.Enabled() && s.HTTP.Heads:
 		f.Scheme = "https"
@@ -162,6 +165,9 @@ func markClosedRoutes(all []facts.Service) {
 	for i := range all {
 		for _, to := range all[i].Routes {
 			open[to] = open[to] || !all[i].DeniesAll
+		}
+		for _, d := range all[i].Diverts {
+			open[d.Service] = open[d.Service] || !all[i].DeniesAll
 		}
 	}
 	for i := range all {

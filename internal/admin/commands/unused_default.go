@@ -36,14 +36,11 @@ func (r request) insteadOfDefault(v *state.View) []*state.Service {
 	return slices.DeleteFunc(slices.Clone(v.Services), func(s *state.Service) bool { return s == d })
 }
 
-// entriesOf returns the services that have a route to s.
+// entriesOf returns the services that route or divert to s.
 func entriesOf(v *state.View, s *state.Service) (all []*state.Service) {
 	for _, entry := range v.Services {
-		for _, route := range entry.Routes {
-			if route.To == s.Name {
-				all = append(all, entry)
-				break
-			}
+		if entry.LeadsTo(s.Name) {
+			all = append(all, entry)
 		}
 	}
 	return all

@@ -332,6 +332,8 @@ func (r *rule) reportUntestable() {
 		r.report(blocking, r.when.tests[limit].advice)
 	case r.guards():
 		r.report(blocking, untestable+noFilter)
+	case r.to != nil:
+		r.report(danger, untestable+"the rule is skipped unless it is certain to apply, so add a `route` for its names and paths, or `divert` for a method or header")
 	default:
 		r.report(danger, untestable+"the rule is skipped unless it is certain to apply, so add a `route` for its names and paths")
 	}

@@ -12,7 +12,7 @@ import (
 	"pen/state"
 )
 
-var gateway = New(state.Restriction{URI: "/check?a", Headers: "Remote-User Authorization"})
+var gateway = New(state.Restriction{Kind: state.RestrictForward, URI: "/check?a", Headers: "Remote-User Authorization"})
 
 func wire(text string) string { return strings.ReplaceAll(text, "|", "\r\n") }
 

@@ -22,27 +22,17 @@ type Gateway struct {
 	withheld []string // client headers that are not sent to the authentication gateway
 }
 
-// describing lists the headers in which gateways look for the original request, other than
-// X-Forwarded-For and X-Forwarded-Proto.
-var describing = []string{
-	"Forwarded", "X-Real-IP", "X-Forwarded-Host", "X-Forwarded-Method", "X-Forwarded-Uri",
-	"X-Original-Method", "X-Original-URI", "X-Original-URL", "X-Rewrite-URL",
-}
-
 // New returns the gateway of a RestrictForward that has passed its Check.
 func New(r state.Restriction) *Gateway {
 	g := &Gateway{SetsHost: r.SetsHost(), uri: r.URI, identity: r.Identity()}
 	// Authorization is reserved if the gateway may replace it, but the gateway must still see the
 	// client's credentials.
-	g.withheld = slices.DeleteFunc(g.Reserved(), func(name string) bool {
+	g.withheld = slices.DeleteFunc(r.Reserved(), func(name string) bool {
 		return strings.EqualFold(name, "Authorization")
 	})
 	g.withheld = append(g.withheld, "Content-Length", "Expect", "Range", "TE", "Trailer")
 	return g
 }
-
-// Reserved returns the headers that a server must never get from a client.
-func (g *Gateway) Reserved() []string { return slices.Concat(g.identity, describing) }
 
 // withheldFamilies are the name prefixes of further client headers that the gateway does not get.
 var withheldFamilies = []string{"X-Forwarded-", "X-Original-", "X-Auth-Request-", "If-"}

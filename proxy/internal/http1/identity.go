@@ -11,6 +11,9 @@ import (
 // with X-Real-IP and X_Real_IP.
 func SameRequestField(name []byte, other string) bool { return sameName(name, other, true) }
 
+// EqualFold reports whether b and s are equal, ignoring the case of ASCII letters only.
+func EqualFold(b []byte, s string) bool { return equalFold(b, s) }
+
 // IsAuthority reports whether b has only the characters of a host and its port, so that nobody reads a
 // part of it as a path, a user or a second host.
 func IsAuthority(b []byte) bool {

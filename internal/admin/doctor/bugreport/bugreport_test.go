@@ -27,6 +27,8 @@ func TestRedact(t *testing.T) {
 		{"GET http://admin:pass1@10.0.0.1/x", "GET http://[removed]10.0.0.1/x"},
 		{"Authorization: Basic YW5uYTpwYXNz\r\nHost: x", "Authorization: [removed]\r\nHost: x"},
 		{"header request set X-Origin-Verify pass1 b\nhttp", "header request set X-Origin-Verify [removed]\nhttp"},
+		{"divert header X-Canary pass1 canary\nhttp", "divert header X-Canary [removed]\nhttp"},
+		{"divert header X-Canary canary\nhttp", "divert header X-Canary canary\nhttp"},
 		{"health_header X-Probe pass1 b\nhttp", "health_header X-Probe [removed]\nhttp"},
 		{"header request add Cookie $host=pass1", "header request add Cookie [removed]"},
 		{"header request set X-Real-IP $client\nhttp", "header request set X-Real-IP $client\nhttp"},

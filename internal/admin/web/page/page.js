@@ -333,6 +333,7 @@ function showSetup(e, s, n) {
     ["Health check", checkLabels(s)],
     ["Certificates", [s.certificates ?? [], s.file_certificate ?? []].flat().map((c) => certificateLabel(c, n.time))],
     ["Routes", Object.keys(s.routes ?? {}).map((pattern) => routeLabel(s, pattern))],
+    ["Diverted", (s.diverts ?? []).map((d) => [`${d.condition} → ${d.service}`, ""])],
     ["Paths", (s.protected_paths ?? []).map(pathLabel)],
   ].filter(([, labels]) => labels.length);
   list(e, groups, ([title]) => title, ([title]) => el("div", "", el("dt", "", title), el("dd", "labels")), (d, [, labels]) => showLabels(d.children[1], labels, 20));

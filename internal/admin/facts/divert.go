@@ -1,0 +1,7 @@
+package facts
+
+// Divert is a `divert` line of a service.
+type Divert struct {
+	Condition string `json:"condition"` // as the line has it, such as "method PUT POST"
+	Service   string `json:"service"`
+}

@@ -1,0 +1,90 @@
+package config
+
+import (
+	"slices"
+	"strings"
+
+	"pen/state"
+)
+
+// diverts reports the `divert` lines of s that cannot act, or whose target cannot serve the request.
+func (c *checks) diverts(s *state.Service) {
+	for i, d := range s.Diverts {
+		at := position{s.Name, "divert " + d.Key(), 0}
+		switch to := c.View.Service(d.To); {
+		case to == nil:
+			c.errorf(at, "%s: unknown service %s", at.word, d.To)
+		case s.Listen.Text == "" || !s.HTTP.Heads:
+			c.errorf(at, "%s needs listen and http in its own service: a service behind a route cannot divert", at.word)
+		case !connects(s) || !connects(to):
+			c.errorf(at, "%s: requests are diverted between services of TCP, without dsr_if and dummy", at.word)
+		default:
+			c.routeTarget(at, s, to)
+			c.divertCondition(at, d.Condition, s, to)
+			c.divertedCookie(at, to, s, s.Diverts[:i])
+			c.divertedWithoutPrefix(at, to)
+			c.divertSkipsRoutes(at, s, to)
+		}
+	}
+	if entries := c.entriesOf[s.Name]; len(s.Diverts) > 0 && s.Listen.Text != "" && len(entries) > 0 {
+		c.addAcrossRoute(false, position{s.Name, "divert " + s.Diverts[0].Key(), 0},
+			"divert has no effect on the requests that service %s sends here, since a request moves only once", entries[0].Name)
+	}
+}
+
+// divertCondition refuses a header whose value an operator would take for that of a gateway, and warns
+// of a method that clients do not send.
+func (c *checks) divertCondition(at position, condition state.Condition, from, to *state.Service) {
+	for _, r := range slices.Concat(from.Restrictions, to.Restrictions) {
+		if slices.ContainsFunc(r.Reserved(), condition.IsAbout) {
+			c.errorf(at, "%s: auth forward reserves %s, and divert would see only what the client has sent: test another header", at.word, condition.Header)
+			return
+		}
+	}
+	if upper := strings.ToUpper(condition.Methods); upper != condition.Methods {
+		c.warnf(at, "%s: methods are compared exactly, and clients send %s", at.word, upper)
+	}
+}
+
+// divertedCookie refuses a target whose cookie would replace that of the listening service, or that of
+// the target of an earlier line. All of them answer for the same names and paths.
+func (c *checks) divertedCookie(at position, to, from *state.Service, earlier state.Diverts) {
+	others := []*state.Service{from}
+	for _, d := range earlier {
+		others = append(others, c.View.Service(d.To))
+	}
+	for _, other := range others {
+		if setsCookie(to) && setsCookie(other) && other.HTTP.Cookie == to.HTTP.Cookie && other.Name != to.Name && !shareCookie(to, other) {
+			c.errorf(at, "%s: the services %s and %s both set the cookie %s, so clients would lose their server: "+
+				"use two names, or let the services follow each other and name their servers", at.word, other.Name, to.Name, to.HTTP.Cookie)
+			return
+		}
+	}
+}
+
+// divertedWithoutPrefix warns of a target that a route confines to the paths below a prefix.
+func (c *checks) divertedWithoutPrefix(at position, to *state.Service) {
+	for _, from := range c.View.Services {
+		for _, pattern := range from.Routes.Patterns() {
+			if r := from.Routes[pattern]; r.To == to.Name && r.Prefix != "" {
+				c.warnOfGuard(at, "%s gives service %s every path, although route %s keeps requests below %s: close the others there with `path`, or use another service",
+					at.word, to.Name, pattern, r.Prefix)
+				return
+			}
+		}
+	}
+}
+
+// divertSkipsRoutes is skippedRoutes for a `divert` line, which acts like a route for all names and
+// paths.
+func (c *checks) divertSkipsRoutes(at position, from, to *state.Service) {
+	if !hasOwnRoutes(to, from) {
+		return
+	}
+	everything := parsedRoute{Route: state.Route{To: to.Name}, pattern: "*"}
+	everything.name, everything.path = everything.Split(everything.pattern)
+	if skip := c.worstSkip(from, []parsedRoute{everything}, to); skip != nil {
+		c.addAcrossRoute(skip.guards, at, "%s skips route %s of service %s, since a request moves only once: add `route %s %v` here",
+			at.word, skip.skipped.pattern, to.Name, skip.lacking, skip.skipped.Route)
+	}
+}

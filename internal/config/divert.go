@@ -1,0 +1,83 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"pen/state"
+)
+
+var divertSubject = Arg{Name: "method|header", Type: TypeEnum, Among: []string{"method", "header"}}
+
+// divertKeyword sends some of the requests for a service's own servers to other services.
+var divertKeyword = Keyword{
+	Name: "divert", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true, Repeatable: true,
+	Args:   []Arg{divertSubject, {Name: "... SERVICE", Type: TypeWords}},
+	NoArgs: []Arg{divertSubject, {Name: "...", Type: TypeWords}},
+	Help:   "send requests with a method or header to another service",
+	check: func(s *Statement) *Error {
+		if len(s.Args) == 0 {
+			return nil
+		}
+		if _, err := s.divert(); err != nil {
+			return &Error{Pos: s.at(1), What: s.what() + ": " + err.Error()}
+		}
+		return nil
+	},
+	ops: divertOps,
+	reply: func(s *Statement, v *state.View, _ *Local) string {
+		if len(s.Args) > 0 {
+			return ""
+		}
+		return line(strings.Join(divertLines(serviceOr(v, s.Service)), "\n"))
+	},
+}
+
+func divertOps(s *Statement, e *environment) ([]state.Op, error) {
+	if len(s.Args) == 0 {
+		return nil, nil
+	}
+	d, _ := s.divert() // the parser has checked it
+	if s.No && s.context == InControl && serviceOr(e.view, s.Service).Diverts.Index(d.Condition) < 0 {
+		return nil, notFoundError(fmt.Errorf("no line \"divert %v\": name the condition without its service", d.Condition))
+	}
+	return []state.Op{state.SetDivert{Service: s.Service, Rule: d}}, nil
+}
+
+// divert parses a `divert` statement that has arguments. The result of a `no` form has no target.
+func (s *Statement) divert() (d state.Divert, _ error) {
+	words := s.texts(1)
+	if !s.No {
+		d.To = words[len(words)-1]
+		words = words[:len(words)-1]
+	}
+	switch {
+	case len(words) == 0:
+		return d, errors.New("write method METHOD ... SERVICE, or header NAME [TEXT] SERVICE")
+	case s.Args[0].Text == "method":
+		d.Methods = strings.Join(words, " ")
+	default:
+		d.Header = words[0]
+		d.Text = strings.Join(words[1:], " ")
+	}
+	return d, d.Check()
+}
+
+func divertLines(s *state.Service) (all []string) {
+	for _, d := range s.Diverts {
+		all = append(all, d.String())
+	}
+	return all
+}
+
+// withOwnServers is the need of `divert`, which takes only requests for the service's own servers.
+func withOwnServers(s *setting) string {
+	if !s.HasServers() && s.Serverless() {
+		return "has no effect without servers, since it takes only the requests for them"
+	}
+	if s.HTTP.AnswersAll() {
+		return "has no effect, since this service answers every request itself"
+	}
+	return withClientsLeft(s)
+}
