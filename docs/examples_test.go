@@ -153,7 +153,7 @@ func checkPenctl(args string) string {
 var foreignWords = map[string]string{
 	"keepalived": "advert_int garp_master_refresh notify_down notify_master notify_stop notify_up preempt_delay track_interface track_process track_script use_vmac virtual_ipaddress virtual_router_id virtual_routes vrrp_instance vrrp_sync_group",
 	"haproxy":    "default_backend hdr_dom path_beg use_backend",
-	"others":     "close_notify connection_control hosts_proxy ip_forward network_mode nft_ct nft_fib_inet nft_counter nft_objref nft_fwd_netdev offline_mode postscreen_access_list proxy_protocol relay_from_hosts rp_filter set_real_ip_from tcp_diag",
+	"others":     "arp_interval close_notify connection_control hosts_proxy ip_forward network_mode nft_ct nft_fib_inet nft_counter nft_objref nft_fwd_netdev offline_mode postscreen_access_list proxy_protocol relay_from_hosts rp_filter set_real_ip_from tcp_diag",
 	"ansible":    "pen_node_settings pen_settings",
 	"examples":   "pen_shop",
 }

@@ -12,6 +12,7 @@ import (
 var composed = map[string][]string{
 	"no answer of a neighbour (no router is known)": {"no answer of %v", "a neighbour (no router is known)"},
 	"no answer of the gateway ADDR":                 {"no answer of %v", "the gateway %v"},
+	"the other node is heard by gossip":             {"the other node is heard by ", "gossip"},
 	"refused ...: wrong key":                        {"refused %v (last ", "wrong key"},
 	"disk: a sync takes 3 s":                        {"disk: a %s takes %d s"},
 	"disk: write FILE: input/output error":          {"disk: %v %v"},
