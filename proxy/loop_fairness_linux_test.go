@@ -186,10 +186,11 @@ func transfer(c *http.ClientConn, up, down int64) error {
 		return err
 	}
 	defer response.Body.Close()
-	if got, err := io.Copy(io.Discard, response.Body); err != nil || got != down {
-		return fmt.Errorf("got %d bytes and the error %v, want %d bytes", got, err, down)
+	got, err := io.Copy(io.Discard, response.Body)
+	if err == nil && got != down {
+		return fmt.Errorf("got %d bytes, want %d", got, down)
 	}
-	return nil
+	return err
 }
 
 // Each kind of transfer ends beside others that never do.
@@ -447,28 +448,74 @@ func unreadBytes(fd sock.FD) int {
 	return n
 }
 
-func TestBlockedDownloadJoinsTheLineOnlyWithoutABudget(t *testing.T) {
-	for _, left := range []int{0, 1} {
-		t.Run(fmt.Sprint(left, " bytes left"), func(t *testing.T) {
+func TestOnlyABacklogJoinsTheLineWhenTheBudgetIsUsedUp(t *testing.T) {
+	for _, test := range []struct {
+		name       string
+		side       int // whose data waits for the reader
+		input      flags
+		left       int
+		wantQueued bool
+	}{
+		{name: "a download", side: serverSide, input: readable, wantQueued: true},
+		{name: "an upload", side: clientSide, input: readable, wantQueued: true},
+		{name: "the end of a response", side: serverSide},
+		{name: "a download with a budget", side: serverSide, input: readable, left: 1},
+	} {
+		t.Run(test.name, func(t *testing.T) {
 			d := newQueuedDownload(t)
 			d.release()
-			io.WriteString(d.server, "one")
-			io.ReadFull(d.client, make([]byte, len("one")))
+			exchangeBetween(t, d.server, d.client, "after its turn")
 			d.eachConn(func(l *loop, c *conn) {
-				serverHalf := &c.half[serverSide]
-				serverHalf.pending = l.pool.store([]byte("two"))
-				serverHalf.flags |= readable
-				l.fairness.left = left
-				l.handleEvent(c, clientSide, sock.Writable)
-				if got, want := c.queued, left == 0; got != want {
-					t.Errorf("queued: got %t, want %t", got, want)
+				src := &c.half[test.side]
+				src.pending = l.pool.store([]byte("data"))
+				src.flags |= test.input
+				l.fairness.left = test.left
+				l.handleEvent(c, 1-test.side, sock.Writable)
+				if c.queued != test.wantQueued {
+					t.Errorf("queued: got %t, want %t", c.queued, test.wantQueued)
 				}
-				if got := serverHalf.pending.size(); got != 0 {
+				if got := src.pending.size(); got != 0 {
 					t.Errorf("got %d bytes that were read but not written, want none", got)
 				}
 			})
 		})
 	}
+}
+
+func TestLoopDoesNotSleepWhileAConnectionIsQueued(t *testing.T) {
+	for name, queue := range map[string]func(*loop, *conn){
+		"for a short step": (*loop).queueTurn,
+		"as a transfer":    (*loop).queueTransfer,
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
+			exchange(t, s.dial(), "open")
+			s.eachConn(func(l *loop, c *conn) {
+				queue(l, c)
+				if got := l.waitTimeout(); got != 0 {
+					t.Errorf("got a wait of %v, want none", got)
+				}
+			})
+			eventually(t, "the loop may sleep again", func() bool { return awaitLoops(s.engine, (*loop).waitTimeout)[0] != 0 })
+		})
+	}
+}
+
+// An entry outlives its connection's close, and the end of the request for which it was made.
+func TestOutdatedEntryOfALineIsSkipped(t *testing.T) {
+	d := newQueuedDownload(t)
+	d.eachConn(func(l *loop, c *conn) {
+		serverHalf := &c.half[serverSide]
+		serverHalf.flags |= readable // a turn would find nothing to read, and clear this
+		gen := c.half[clientSide].gen
+		l.resume(connRef{c.index, gen - 1})
+		c.queued = false
+		l.resume(connRef{c.index, gen})
+		c.queued = true
+		if !serverHalf.is(readable) {
+			t.Error("the connection was relayed, want it to go on waiting")
+		}
+	})
 }
 
 func TestSmallRequestsPassTheLine(t *testing.T) {
