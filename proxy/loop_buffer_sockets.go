@@ -23,6 +23,10 @@ const (
 	// assuredRate is a throughput in bytes a second. A receive buffer may grow to the size that this
 	// rate needs, up to 1/grownShare of the budget, even when the budget has no room.
 	assuredRate = 1e9 / 8
+
+	// unsentTime is how long the unsent data in an HTTP/2 client's socket should last. A response waits
+	// for that long behind a download, and a loop that is late by less does not slow the download.
+	unsentTime = 20 * time.Millisecond
 )
 
 // beforeRead limits the receive buffer of a new or busy socket if the budget has no room, since one
@@ -103,10 +107,26 @@ func (l *loop) limitUnsent(serverHalf *half) {
 // maxUnsent returns the limit on the unsent data in c's sockets while memory is not tight. An HTTP/2
 // client has a low one, because a response cannot overtake what the kernel has taken of other streams.
 func (l *loop) maxUnsent(c *conn) int {
-	if c.phase == phaseMultiplexed {
-		return bufferSize
+	most := l.engine.buffers.maxUnsent()
+	if c.phase != phaseMultiplexed {
+		return most
 	}
-	return l.engine.buffers.maxUnsent()
+	rate, total := sock.Delivery(c.half[clientSide].fd)
+	return unsentFor(rate, total, most)
+}
+
+// unsentFor returns the limit on the unsent data of an HTTP/2 client that takes rate bytes a second, and
+// has taken total bytes. The rate of a connection's first bytes says little, since shapers let a burst pass.
+func unsentFor(rate, total uint64, most int) int {
+	lasting := rate / uint64(time.Second/unsentTime)
+	return int(min(max(min(lasting, total/4), bufferSize), uint64(most)))
+}
+
+// fitUnsent adapts the limit on an HTTP/2 client's unsent data to its rate, unless memory is tight.
+func (l *loop) fitUnsent(c *conn) {
+	if clientHalf := &c.half[clientSide]; !clientHalf.is(unsentTight) {
+		sock.SetMaxUnsent(clientHalf.fd, l.maxUnsent(c))
+	}
 }
 
 // beforeWrite lowers the limit on h's unsent data while memory is tight, and restores it afterwards.

@@ -1,6 +1,9 @@
 package proxy
 
 import (
+	"fmt"
+	"io"
+	"net/http"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -37,16 +40,56 @@ func TestOnlyHTTP2ClientsHaveLittleUnsentData(t *testing.T) {
 				s.engine.buffers.used.Add(step.others)
 				s.engine.onAllLoops((*loop).keepBufferBudget)
 				must(t, transfer(c, 0, 100))
-				got := -1
-				s.eachConn(func(_ *loop, c *conn) {
-					if fd := c.half[clientSide].fd; fd >= 0 {
-						got, _ = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT)
-					}
-				})
-				if got != step.want {
+				if got := s.unsentLimit(); got != step.want {
 					t.Errorf("%s: got a limit of %d bytes, want %d", step.name, got, step.want)
 				}
 			}
 		})
 	}
+}
+
+// unsentLimit returns the limit on the unsent data in the socket of the only client.
+func (s *testProxy) unsentLimit() (limit int) {
+	s.eachConn(func(_ *loop, c *conn) {
+		if fd := c.half[clientSide].fd; fd >= 0 {
+			limit, _ = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT)
+		}
+	})
+	return limit
+}
+
+func TestUnsentDataOfAnHTTP2ClientFollowsItsRate(t *testing.T) {
+	const most = 2 << 20
+	for _, test := range []struct {
+		name        string
+		rate, total uint64
+		want        int
+	}{
+		{name: "unknown", want: bufferSize},
+		{name: "20 Mbit/s", rate: 2.5e6, total: 1 << 30, want: bufferSize},
+		{name: "200 Mbit/s", rate: 25e6, total: 1 << 30, want: 500_000},
+		{name: "10 Gbit/s", rate: 1.25e9, total: 1 << 30, want: most},
+		{name: "a first burst", rate: 1.25e9, total: 400_000, want: 100_000},
+	} {
+		if got := unsentFor(test.rate, test.total, most); got != test.want {
+			t.Errorf("%s: got %d bytes, want %d", test.name, got, test.want)
+		}
+	}
+}
+
+func TestFastHTTP2ClientGetsMoreUnsentData(t *testing.T) {
+	needNativeSockets(t)
+	s := newSafeWeb(t, sizedPages(t)...)
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprint("https://localhost/", endlessSize), nil)
+	must(t, err)
+	response, err := s.browser().RoundTrip(request)
+	must(t, err)
+	defer response.Body.Close()
+	s.eachConn(func(_ *loop, c *conn) { // so that the socket is often full
+		unix.SetsockoptInt(int(c.half[clientSide].fd), unix.SOL_SOCKET, unix.SO_SNDBUF, bufferSize)
+	})
+	eventually(t, "the limit has risen", func() bool {
+		io.CopyN(io.Discard, response.Body, 1<<20)
+		return s.unsentLimit() > bufferSize
+	})
 }

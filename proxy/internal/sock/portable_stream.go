@@ -337,6 +337,9 @@ func Delivered(fd FD) bool {
 	return !s.writing && time.Since(s.wroteAt) >= deliveryTime
 }
 
+// Delivery returns 0 for both: the rate and the total are unknown.
+func Delivery(FD) (rate, total uint64) { return 0, 0 }
+
 // SetMaxUnsent does nothing.
 func SetMaxUnsent(FD, int) {}
 

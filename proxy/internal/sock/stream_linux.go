@@ -216,6 +216,16 @@ func Unacked(fd FD) int {
 // Delivered reports whether a reset can no longer overtake the data that was written.
 func Delivered(fd FD) bool { return Unacked(fd) == 0 }
 
+// Delivery returns the kernel's latest measurement of how many bytes a second reach the peer of a TCP
+// socket, and how many bytes the peer has acknowledged so far. Both are 0 if they are unknown.
+func Delivery(fd FD) (rate, total uint64) {
+	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return 0, 0
+	}
+	return info.Delivery_rate, info.Bytes_acked
+}
+
 // SetMaxUnsent limits how many unsent bytes a TCP socket buffers (TCP_NOTSENT_LOWAT). On a listener,
 // the limit applies to the sockets that it accepts.
 func SetMaxUnsent(fd FD, bytes int) { setOption(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) }
