@@ -158,9 +158,14 @@ var rows = []row{
 				ip -n stranger addr add 10.0.0.10/24 dev far.$id
 			done
 			ip netns exec stranger sh -c 'echo 1 >/proc/sys/net/ipv4/conf/all/arp_notify'`,
-		steps: []string{`ip -n stranger link set far.8 up; ip -n stranger link set far.9 up`},
-		look:  firstAddress,
-		stop:  `ip -n stranger link set far.8 down; ip -n stranger link set far.9 down`,
+		// Each new MAC is announced. There are two, since pen takes the last claimant that it heard as a
+		// standby for the former holder. A claim counts only after the lease's next renewal.
+		steps: []string{`for mac in 02:00:0a:00:08:01 02:00:0a:00:08:02; do
+				for id in 8 9; do ip -n stranger link set far.$id address $mac up; done
+			done
+			sleep 2`},
+		look: firstAddress,
+		stop: `ip -n stranger link set far.8 down; ip -n stranger link set far.9 down`,
 	},
 	{
 		// This bond takes the MAC of its active member.
