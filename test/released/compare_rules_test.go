@@ -18,6 +18,17 @@ var corrected = map[string]rules{
 			`(\.services\[\d\]\.clients|turns counters: \.?clients|pen_service_clients\{service="turns"\}) was "?0"?, is "?3"?$|^services: \S+ was "turns .* clients 0 .* clients 3 `),
 		because("nor did its page list them", `^service turns status: (text|\.clients was "a list of 0", is "a list of 3")`),
 	},
+	"1.8.0": {
+		withCause("transfer", "a command"),
+		withCause("crash: released by the guard", "the process ended"),
+	},
+}
+
+// withCause allows that the scenarios' move is followed by its cause, and nothing else about it differs.
+func withCause(reason, cause string) rule {
+	move := `"(TIME move |moves 1, the last )?from pen1 to pen2( DURATION ago in term N)?: ` + reason
+	return because("the reason alone did not say what had happened to the holder",
+		`^(cluster|events|GET :9200/api/v1/events): \S+ was `+move+`", is `+move+` \(`+cause+`\)"$`)
 }
 
 // measured are the values that differ between two runs of one version. They must keep their type.

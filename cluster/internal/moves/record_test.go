@@ -115,3 +115,19 @@ func TestAHolderThatKeepsResumingDisplacesNoMove(t *testing.T) {
 		t.Errorf("got %q from %d entries, want %q from %d", got, len(r.entries), want, maxTenures)
 	}
 }
+
+func TestAFullRecordKeepsTheTenureThatAMoveHasEnded(t *testing.T) {
+	r := new(Record)
+	for i := range 2 * maxTenures {
+		tenure := held(byte(1+i/2%2), uint64(i), float64(i), float64(i+1)) // each node resumes once
+		if i%2 == 1 {
+			tenure.Yielded = "a command"
+		}
+		r.Add(tenure)
+	}
+	for _, m := range r.Moves() {
+		if got, want := m.Cause, "a command"; got != want {
+			t.Fatalf("at %v: got %q, want %q", m.At, got, want)
+		}
+	}
+}

@@ -157,11 +157,12 @@ func (s *clusterStatus) collectMetrics(set *metrics.Set, self *SelfStatus) {
 	level("is_member", "Whether this node is a member of the cluster.", metrics.Bool(s.NotMemberReason == "" && s.Voters > 0))
 	level("settled", "Whether this node knows the cluster's settings.", metrics.Bool(s.KnowsSettings))
 	if m := s.lastMove(); m != nil {
-		add(metrics.Gauge, "last_move_info", "The last move of the addresses, with its reason and cause; always 1.", 1,
+		add(metrics.Gauge, "last_move_info", "The last move of the addresses and its reason; always 1.", 1,
 			metrics.Label{Name: "from", Value: m.From},
 			metrics.Label{Name: "to", Value: m.To},
-			metrics.Label{Name: "reason", Value: m.Reason()},
-			metrics.Label{Name: "cause", Value: m.Cause})
+			metrics.Label{Name: "reason", Value: m.Reason()})
+		add(metrics.Gauge, "last_move_cause_info", "What happened to the previous holder in the last move; always 1.", 1,
+			metrics.Label{Name: "cause", Value: cmp.Or(m.Cause, "unknown")})
 	}
 	level("voters", "Number of voting members.", float64(s.Voters))
 	level("term", "Current Raft term.", float64(s.Term))

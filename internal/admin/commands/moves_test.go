@@ -31,6 +31,10 @@ func TestReportsHaveTheMoveAndNotTheChangeOfLeader(t *testing.T) {
 	if got := s.moveEvents(); len(got) != 1 || got[0] != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
+	figures(t, "after a hand-back", measured(t, s, &SelfStatus{}), map[string]float64{
+		"pen_cluster_last_move_info[from:pen2 reason:silent to:pen1]":  1,
+		"pen_cluster_last_move_cause_info[cause:the node went silent]": 1,
+	})
 }
 
 func TestOnlyAMajoritySaysThatNobodyIsServed(t *testing.T) {
