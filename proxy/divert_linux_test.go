@@ -87,11 +87,7 @@ var divertScenarios = []httpScenario{
 	}},
 	{name: "divert serves writers while the readers are down", run: func(s *httpRig) {
 		s.divertToSite(ifWrites, "writer")
-		s.set(state.OptHealthAllDown, state.Int(int(state.AllDownRefuse)))
-		s.set(state.OptTimeout, state.Int(1))
-		s.sicken(s.sites[0])
-		s.sicken(s.sites[1])
-		s.do("GET", "/", nil) // it waits for the server that has just failed
+		s.refuseAtAccept()
 		s.client = s.newClient()
 		s.want(s.do("POST", "/", strings.NewReader("order")), "200 writer")
 	}},
@@ -145,6 +141,7 @@ func TestAWebSocketIsDiverted(t *testing.T) {
 func TestADivertTargetCountsLikeThatOfARoute(t *testing.T) {
 	s := newWeb(t, Options{}, site(t, "reader"))
 	s.divert(ifWrites, "writer", site(t, "writer"))
+	s.apply(state.SetDivert{Rule: state.Divert{Condition: ifCanary, To: "missing"}})
 	if s.frontend("").takesCredentials() {
 		t.Error("got a listener that takes credentials, although no service has auth")
 	}
@@ -153,7 +150,7 @@ func TestADivertTargetCountsLikeThatOfARoute(t *testing.T) {
 		t.Error("got a listener whose dumps would show the passwords of its target")
 	}
 	view := s.machine.View()
-	if got, want := fmt.Sprint(countRouteTargets(view.Services[0]), len(view.Reachable(view.Services[0]))), "1 2"; got != want {
+	if got, want := fmt.Sprint(countRouteTargets(view.Services[0]), len(view.Reachable(view.Services[0]))), "2 2"; got != want {
 		t.Errorf("got %s targets and reachable services, want %s", got, want)
 	}
 }

@@ -38,7 +38,7 @@ func (f *frontend) refusalResponse(entry *frontend, why Cause) ownResponse {
 }
 
 // forbids reports whether an access list or a ban has refused the client.
-func (why Cause) forbids() bool { return why == ClientDenied || why == NoAbuseServer || why == Banned }
+func (c Cause) forbids() bool { return c == ClientDenied || c == NoAbuseServer || c == Banned }
 
 // wantsUnavailable reports whether the operator has asked for status 503 when the entry f has no server.
 func (f *frontend) wantsUnavailable() bool {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -32,18 +33,22 @@ var httpErrorScenarios = []httpScenario{
 		s.want(fmt.Sprintf("%.3s", s.do("GET", "/crash", nil)), "502")
 	}},
 	{name: "with http_errors, a new client gets 503 while all servers are down", run: func(s *httpRig) {
-		s.apply(
-			state.Set{Option: state.OptHTTPErrors, Value: state.Bool(true)},
-			state.Set{Option: state.OptHealthAllDown, Value: state.Int(int(state.AllDownRefuse))},
-			state.Set{Option: state.OptTimeout, Value: state.Int(1)},
-		)
-		s.sicken(s.sites[0])
-		s.sicken(s.sites[1])
-		for range 2 { // the first client waits for the server that has just failed
-			s.client = s.newClient()
-			s.want(fmt.Sprintf("%.3s", s.do("GET", "/", nil)), "503")
-		}
+		s.refuseAtAccept()
+		s.set(state.OptHTTPErrors, state.Bool(true))
+		s.wantAnew("/", "503")
 	}},
+}
+
+// refuseAtAccept takes both servers down, and returns when new clients no longer wait for them.
+func (s *httpRig) refuseAtAccept() {
+	s.set(state.OptHealthAllDown, state.Int(int(state.AllDownRefuse)))
+	s.set(state.OptTimeout, state.Int(1))
+	s.sicken(s.sites[0])
+	s.sicken(s.sites[1])
+	eventually(s.t, "the service refuses at once", func() bool {
+		_, refused := s.frontend("").backend.RefusesEarly(netip.MustParseAddr("127.0.0.1"))
+		return refused
+	})
 }
 
 // newCrashingWeb starts a service whose server closes after it has sent X-Reply, in which a bar stands for

@@ -240,7 +240,10 @@ func TestEachTLSServerGetsTheProxyHeaderBeforeItsHandshake(t *testing.T) {
 		server := func(cert *certtest.Cert) string {
 			return startServer(t, loopback, func(c duplex) {
 				in := bufio.NewReader(c)
-				header, _ := in.ReadString('\n')
+				header, err := in.ReadString('\n')
+				if err != nil {
+					return // the proxy has stopped during a probe
+				}
 				first, _ := bufio.NewReader(tls.Server(afterLine{c, in}, &tls.Config{Certificates: []tls.Certificate{cert.Pair()}})).ReadString('\n')
 				seen <- strings.Join(strings.Fields(header)[:3], " ") + ", " + first
 			})

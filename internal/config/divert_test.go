@@ -33,6 +33,23 @@ func TestDiffShowsAnotherOrderOfDivertLines(t *testing.T) {
 	}
 }
 
+func TestDivertAtTheControlPort(t *testing.T) {
+	s := newSession(t)
+	for _, c := range []struct{ command, want string }{
+		{"divert", ""},
+		{"divert method PUT POST a", ""},
+		{"divert header X-Canary b", ""},
+		{"divert", "divert method PUT POST a\ndivert header X-Canary b\n"},
+		{"no divert method POST PUT", ""},
+		{"divert", "divert header X-Canary b\n"},
+	} {
+		equal(t, c.command, s.ask(c.command), c.want)
+	}
+	if got, want := s.ask("no divert header X-Canary b"), "without its service"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestDivertMistakes(t *testing.T) {
 	for text, want := range map[string]string{
 		"divert method writer":                "write method METHOD",
@@ -73,6 +90,7 @@ func TestChecksOfDivert(t *testing.T) {
 		{front + "divert method put w, " + writer, "clients send PUT", false},
 		{front + line + "divert method PUT o, " + other, "is set twice", false},
 		{"listen 80, http, route */o o, " + line + writer + other, "has no effect without servers", false},
+		{front + "respond 404, " + line + writer, "answers every request itself", false},
 		{front + "client_conn_max 9, " + line + writer, "client_conn_max has no effect on routed clients: it belongs in service w", false},
 		{front + line + writer + "service e, listen 81, http, route * default", "no effect on the requests that service e sends here", false},
 
@@ -93,6 +111,7 @@ func TestChecksOfDivert(t *testing.T) {
 		{front + "cookie pin, " + line + writer + "cookie pin", "default and w both set the cookie pin", true},
 		{front + line + "divert method POST o, " + writer + "cookie pin, " + other + "cookie pin", "w and o both set the cookie pin", true},
 		{front + line + "divert method POST w, " + writer + "cookie pin", "", false},
+		{front + "cookie pin, " + line + writer + "cookie pin, balance hash path", "cookie has no effect", false},
 		{front + "cookie pin, " + line + writer + "cookie other", "", false},
 		{front + "cookie pin, follow w, " + line + "service w, server a 10.0.0.1:81, cookie pin, follow default", "", false},
 		{front + line + "route */o o, " + writer + "cookie pin, " + other + "cookie pin", "service w also sets the cookie pin", false},
