@@ -58,6 +58,7 @@ type process struct {
 
 	lastPass                     time.Time // of its tracked check
 	knowsHeld                    bool      // it has seen a holder with both addresses
+	hasTaken                     bool      // the provider has accepted a `take`
 	notified                     string
 	notices                      []notice.Notice // of its last reply
 	stopping, upgrading, ordered bool            // by SIGTERM, `upgrade` and `cluster takeover`

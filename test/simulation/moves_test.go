@@ -27,9 +27,10 @@ type move struct {
 	At                   time.Time
 }
 
-// getsClients is answers, but a provider must also have moved the address.
+// getsClients is answers, but a provider must also have moved the address at this process's request.
+// A reinstalled node whose requests fail has moved nothing, although the clients still reach its machine.
 func (m *machine) getsClients() bool {
-	return m.answers() && (!m.site.is("exec") || m.site.provider[virtual[0]] == m)
+	return m.answers() && (!m.site.is("exec") || (m.hasTaken && m.site.provider[virtual[0]] == m))
 }
 
 // noteTenures is called whenever the holder may have changed.

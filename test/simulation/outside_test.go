@@ -131,6 +131,7 @@ func (p *process) callProvider(ctx context.Context, action string, a netip.Addr)
 		return errors.New("exit status 2")
 	case action == "take":
 		s.provider[a] = m
+		p.hasTaken = true
 		s.noteTenures()
 	case s.provider[a] != m:
 		return exit1()
