@@ -71,6 +71,15 @@ func (c Condition) Key() string {
 	return "method " + strings.Join(slices.Compact(methods), " ")
 }
 
+// Covers reports whether every request that meets the condition other also meets c.
+func (c Condition) Covers(other Condition) bool {
+	if c.Methods == "" {
+		return strings.EqualFold(c.Header, other.Header) && strings.Contains(lowerASCII(other.Text), lowerASCII(c.Text))
+	}
+	isMissing := func(method string) bool { return !slices.Contains(strings.Fields(c.Methods), method) }
+	return other.Methods != "" && !slices.ContainsFunc(strings.Fields(other.Methods), isMissing)
+}
+
 func lowerASCII(s string) string {
 	b := []byte(s)
 	for i, c := range b {
@@ -100,8 +109,8 @@ func (c Condition) Check() error {
 		return cmp.Or(checkHeaderName(c.Header), checkHeaderValue(c.Text))
 	}
 	for method := range strings.SplitSeq(c.Methods, " ") {
-		if !isToken(method) {
-			return fmt.Errorf("%.80q is not a method: write them as in `method PUT POST`", method)
+		if !isToken(method) || strings.ContainsAny(method, "!*|") { // these would be meant as a negation or a pattern
+			return fmt.Errorf("%.80q is not a method: list each one, as in `method PUT POST`", method)
 		}
 	}
 	return nil

@@ -21,6 +21,7 @@ func (c *checks) diverts(s *state.Service) {
 		default:
 			c.routeTarget(at, s, to)
 			c.divertCondition(at, d.Condition, s, to)
+			c.coveredDivert(at, d, s.Diverts[:i])
 			c.divertedCookie(at, to, s, s.Diverts[:i])
 			c.divertedWithoutPrefix(at, to)
 			c.divertSkipsRoutes(at, s, to)
@@ -43,6 +44,13 @@ func (c *checks) divertCondition(at position, condition state.Condition, from, t
 	}
 	if upper := strings.ToUpper(condition.Methods); upper != condition.Methods {
 		c.warnf(at, "%s: methods are compared exactly, and clients send %s", at.word, upper)
+	}
+}
+
+// coveredDivert warns of a line whose requests are all taken by an earlier one.
+func (c *checks) coveredDivert(at position, d state.Divert, earlier state.Diverts) {
+	if i := slices.IndexFunc(earlier, func(first state.Divert) bool { return first.Covers(d.Condition) }); i >= 0 {
+		c.warnf(at, "%s can never match, since `%v` takes its requests: put it above that line", at.word, earlier[i])
 	}
 }
 

@@ -55,6 +55,7 @@ func TestDivertMistakes(t *testing.T) {
 		"divert method writer":                "write method METHOD",
 		"divert header X-Canary":              "header NAME [TEXT] SERVICE",
 		"divert method PUT,POST writer":       "is not a method",
+		"divert method !GET writer":           "list each one",
 		"divert header X-Canary: 1 canary":    "no colon",
 		"divert header X-Forwarded-For 1 a":   "pen sets it",
 		"divert header x_forwarded_proto h a": "pen sets it",
@@ -93,6 +94,13 @@ func TestChecksOfDivert(t *testing.T) {
 		{front + "respond 404, " + line + writer, "answers every request itself", false},
 		{front + "client_conn_max 9, " + line + writer, "client_conn_max has no effect on routed clients: it belongs in service w", false},
 		{front + line + writer + "service e, listen 81, http, route * default", "no effect on the requests that service e sends here", false},
+
+		// An earlier line takes all requests of a later one.
+		{front + "divert header A w, divert header a b w, " + writer, "can never match", false},
+		{front + "divert header A B w, divert header A abc w, " + writer, "can never match", false},
+		{front + "divert header A b w, divert header A w, divert header B b w, " + line + writer, "", false},
+		{front + "divert method PUT POST w, " + line + writer, "can never match", false},
+		{front + line + "divert method PUT POST w, divert header A w, " + writer, "", false},
 
 		// The target gets every path.
 		{front + line + "route */api w strip, " + writer + "path /admin deny", "", false},

@@ -74,11 +74,11 @@ func FirstNewForm(statements []Statement) *Statement {
 	return nil
 }
 
-// FirstHTTPErrors returns the first statement that names http_errors or an edition with it, or nil.
-// Versions before 1.9.0 cannot read such a line, even where it changes no setting.
-func FirstHTTPErrors(statements []Statement) *Statement {
+// FirstLevel11Form returns the first statement that versions before 1.9.0 cannot read, or nil. Such a
+// line may change no setting, so that no state level keeps it from them.
+func FirstLevel11Form(statements []Statement) *Statement {
 	for i := range statements {
-		if s := &statements[i]; s.isEditionWithErrors() || s.Keyword.Name == state.OptHTTPErrors.String() {
+		if s := &statements[i]; s.isEditionWithErrors() || s.Keyword.Name == "http_errors" || s.Keyword.Name == "divert" {
 			return s
 		}
 	}

@@ -86,9 +86,11 @@ func TestTheMainFilesEditionCounts(t *testing.T) {
 	}
 }
 
-func TestFormsThatOnlyReadersOfHTTPErrorsKnow(t *testing.T) {
-	for line, want := range map[string]bool{"edition 2027.1": true, "no http_errors": true, "edition 2027": false, "no http": false} {
-		if got := FirstHTTPErrors(read(t, line+"\ntimeout 5\n")); (got != nil) != want {
+func TestFormsThatVersionsBeforeLevel11CannotRead(t *testing.T) {
+	for line, want := range map[string]bool{
+		"edition 2027.1": true, "no http_errors": true, "no divert header A": true, "edition 2027": false, "no http": false,
+	} {
+		if got := FirstLevel11Form(read(t, line+"\ntimeout 5\n")); (got != nil) != want {
 			t.Errorf("%s: got %+v, want it named: %t", line, got, want)
 		}
 	}

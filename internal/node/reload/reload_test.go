@@ -174,7 +174,7 @@ func TestTheEditionIsReloadedLikeItsLines(t *testing.T) {
 	for _, local := range []config.Local{{}, {DataDir: "data"}} {
 		short, long := started(t, local, site), started(t, local, site)
 		for i, has := range []bool{true, true, false} {
-			for n, text := range map[*node]string{short: config.Edition + "\n" + site, long: site + lines} {
+			for n, text := range map[*node]string{short: "edition 2027\n" + site, long: site + lines} {
 				if !has {
 					text = site
 				}

@@ -28,6 +28,7 @@ func TestRedact(t *testing.T) {
 		{"Authorization: Basic YW5uYTpwYXNz\r\nHost: x", "Authorization: [removed]\r\nHost: x"},
 		{"header request set X-Origin-Verify pass1 b\nhttp", "header request set X-Origin-Verify [removed]\nhttp"},
 		{"divert header X-Canary pass1 canary\nhttp", "divert header X-Canary [removed]\nhttp"},
+		{"no divert header X-Canary pass1\nhttp", "no divert header X-Canary [removed]\nhttp"},
 		{"divert header X-Canary canary\nhttp", "divert header X-Canary canary\nhttp"},
 		{"health_header X-Probe pass1 b\nhttp", "health_header X-Probe [removed]\nhttp"},
 		{"header request add Cookie $host=pass1", "header request add Cookie [removed]"},

@@ -11,6 +11,7 @@ var secrets = []*regexp.Regexp{
 	regexp.MustCompile(`(\bheader[ \t]+request[ \t]+(?:set|add)[ \t]+\S+[ \t]+)(?:[^$\s][^\r\n]*|\$\w*[^\w\r\n][^\r\n]*)`), // all but one variable: servers' credentials have any name
 	regexp.MustCompile(`(\bhealth[_-]header[ \t=]+\S+[ \t]+)[^\r\n]+`),
 	regexp.MustCompile(`(\bdivert[ \t=]+header[ \t]+\S+[ \t]+)\S+[ \t]+[^\r\n]+`), // a text may be a token for testers
+	regexp.MustCompile(`(\bno[ \t-]+divert[ \t=]+header[ \t]+\S+[ \t]+)[^\r\n]+`),
 	regexp.MustCompile(`(?im)((?:proxy-)?authorization:? *|(?:set-)?cookie: *)[^\r\n]+`),
 	regexp.MustCompile(`(?i)([a-z0-9_.-]*(?:passw(?:or)?d|passphrase|secret|token|api[-_]?key|auth_pass)["']?(?: *[=:] *| +)["']?)[^\s"'&,;]+`),
 	regexp.MustCompile(`(?i)(\b[a-z][a-z0-9+.-]*://)[^\s/@"']+@`),
