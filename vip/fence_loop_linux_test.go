@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/mdlayher/netlink"
 )
 
 // steadyHolder returns a holder of vip4 whose lease and fence a busy machine does not miss.
@@ -75,4 +76,85 @@ func TestAStandbyCountsTheRepairOfItsFence(t *testing.T) {
 	c.FlushRuleset()
 	must(t, c.Flush())
 	h.until("repaired", func(s State) bool { return s.Repaired > 0 })
+}
+
+// Another node may take over as soon as this one reports that it does not answer. So State must
+// report an opening before the kernel gets it, and a closing only after the kernel has confirmed it.
+func TestAnsweringIsReportedWheneverTheFenceMayBeOpen(t *testing.T) {
+	type report struct{ answering, clear bool }
+	var (
+		answering = report{answering: true}
+		passing   = report{}
+		cleared   = report{clear: true}
+	)
+	until := time.Now().Add(time.Hour)
+	hold := Desired{Hold: true, Answer: true, Until: until}
+	drain := Desired{Hold: true, Until: until}
+	steps := []struct {
+		name                  string
+		desired               Desired
+		refusal               error
+		wantDuring, wantAfter report
+	}{
+		{"take over", hold, nil, answering, answering},
+		{"drain", drain, nil, answering, passing},
+		{"answer again", hold, nil, answering, answering},
+		{"release", Desired{}, nil, answering, cleared},
+		{"hold without answers", drain, nil, passing, passing},
+		{"release again", Desired{}, nil, passing, cleared},
+		{"fail to open, without an address", hold, syscall.EPERM, answering, cleared},
+	}
+	newLab(t).in(func() {
+		v, err := New(line{Name: "lab", Vips: []string{"10.9.0.100/24"}}.config())
+		must(t, err)
+		defer v.releaseClaims()
+		reported := func() report {
+			s := v.State()
+			return report{s.Answering, s.Clear}
+		}
+		v.fence = newFence("pen_lab", v.possibleAddresses(), time.Minute)
+		defer v.fence.disconnect()
+		must(t, v.fence.build(0, false))
+		defer v.fence.conn.CloseLasting() // each step replaces it
+		for _, step := range steps {
+			if v.fence == nil {
+				t.Errorf("got no fence before the step %q, want one", step.name)
+				return
+			}
+			var during []report
+			kernel := func(request []netlink.Message) ([]netlink.Message, error) {
+				during = append(during, reported())
+				return request, step.refusal
+			}
+			v.fence.conn, err = nftables.New(nftables.WithTestDial(kernel))
+			must(t, err)
+			v.SetDesired(step.desired)
+			v.setFence(v.currentDesired())
+			if got, want := slices.Compact(during), []report{step.wantDuring}; !slices.Equal(got, want) {
+				t.Errorf("%s: got %+v during the transaction, want %+v", step.name, got, want)
+			}
+			if got := reported(); got != step.wantAfter {
+				t.Errorf("%s: got %+v after the transaction, want %+v", step.name, got, step.wantAfter)
+			}
+		}
+	})
+}
+
+// Each change of Clear wakes the fence's loop, so a standby that wavered would never rest.
+func TestAStandbyStaysClearWhileItsFenceIsKeptClosed(t *testing.T) {
+	newLab(t).in(func() {
+		v, err := New(line{Name: "lab", Vips: []string{"10.9.0.100/24"}}.config())
+		must(t, err)
+		defer v.releaseClaims()
+		v.table = "pen_lab"
+		v.fenceStep()
+		defer v.endFence()
+		changed := v.Changed()
+		v.fenceStep()
+		select {
+		case <-changed:
+			t.Errorf("got a change that ended in %+v, want none", v.State())
+		default:
+		}
+	})
 }

@@ -56,7 +56,7 @@ func TestMain(m *testing.M) {
 
 // A line is an order to a node.
 type line struct {
-	Do       string // config, check, addresses, want, conn, listen, drain, kernel path, untrack, announce, fence timeout, drop port, reserve, free, stall addresses, stall fence, resume, quit
+	Do       string // config, check, addresses, want, conn, listen, drain, kernel path, untrack, announce, fence timeout, drop port, reserve, free, stall addresses, stall fence, begin exit, resume, quit
 	Vips     []string
 	Name     string
 	Lease    time.Duration
@@ -172,6 +172,8 @@ func node() int {
 		case "stall fence":
 			resume = stallFenceLoop(v)
 			say(word{Text: l.Do})
+		case "begin exit":
+			say(word{Text: l.Do, Err: errorText(beginExit(v.guard))})
 		case "resume":
 			resume()
 		case "drain":
@@ -250,6 +252,13 @@ func stallFenceLoop(v *VIP) (resume func()) {
 	resumed := make(chan struct{})
 	v.GuardConns(nil, func(uint64) []byte { <-resumed; return nil })
 	return func() { close(resumed) }
+}
+
+// beginExit imitates a process that is slow to die: the guard sees its socket close, but the process
+// still exists. The supervisor stays locked, so that it sends no order and starts no other guard.
+func beginExit(g *guardSupervisor) error {
+	g.mu.Lock()
+	return unix.Shutdown(g.fd, unix.SHUT_RDWR)
 }
 
 func sayStates(v *VIP, say func(word)) {
