@@ -331,7 +331,9 @@ func (f *frontend) reportInexact(l *listener) {
 			r.report(danger, onlyListenerReads)
 		}
 		for _, t := range r.when.tests {
-			if t.sample == ofSNI && l.tls && f.reads { // a client could always send the same name in both
+			if t.sample == ofSNI && l.tls && f.reads {
+				// Only a rule that refuses a name is weakened. Where a rule admits a name, a client
+				// gains nothing by the Host header: it could send that name to haproxy as its SNI too.
 				r.report(blockingIf(r.refuses, danger), "with `http` routes match the Host header, in which a client can send another name than in its TLS handshake")
 			}
 			switch {

@@ -22,7 +22,10 @@ func (f *Fallback) addrClaimed(e cluster.Evidence, s AnnouncerState, net vip.Pro
 		return f.outlivesPeer(age, e, hb)
 	}
 	if e.Holds == cluster.HoldsChallenger && net.Claimed.Before(f.since) {
-		return false // s.Since would not do: it is of an earlier term until the address is held, and after a drain
+		// The claim is older than the challenger's grant. Comparing it with s.Since, the time when this
+		// node last took the address, is not enough: that time belongs to an earlier term until the
+		// address is taken again, and remains so if a drain kept the address in between.
+		return false
 	}
 	return net.Claimed.After(s.Since.Add(f.AnnounceDelay))
 }
