@@ -74,30 +74,23 @@ func TestOnlyAProxyGetsTheClientsOwnHeadersAfterConnect(t *testing.T) {
 	}
 }
 
-// An idle connection may still get the body that a faulty server sends after its response to HEAD.
+// On a used connection, the surplus of an earlier response could pass for the server's consent.
 func TestATunnelBeginsOnANewServerConnection(t *testing.T) {
-	for _, first := range []string{"GET", "HEAD"} {
-		for _, reuse := range []bool{false, true} {
-			var connections atomic.Int32
-			s := newWeb(t, Options{Loops: 1}, startServer(t, loopback, func(c duplex) {
-				connections.Add(1)
-				mirror(c)
-			}))
-			s.set(state.OptHTTPReuse, state.Bool(reuse))
-			c := s.dial()
-			in := bufio.NewReader(c)
-			io.WriteString(c, first+" / HTTP/1.1\r\nHost: a\r\n\r\n"+connectRequest+"in the tunnel")
-			c.CloseWrite()
-			if got, err := io.ReadAll(in); !strings.HasSuffix(string(got), "200 OK\r\n\r\nin the tunnel") {
-				t.Errorf("after %s, http_reuse %t: got %q, %v, want a tunnel", first, reuse, got, err)
-			}
-			want := int32(2)
-			if first == "GET" && !reuse {
-				want = 1 // the client keeps its connection, which an NTLM login needs
-			}
-			if got := connections.Load(); got != want {
-				t.Errorf("after %s, http_reuse %t: got %d server connections, want %d", first, reuse, got, want)
-			}
+	for _, reuse := range []bool{false, true} {
+		var connections atomic.Int32
+		s := newWeb(t, Options{Loops: 1}, startServer(t, loopback, func(c duplex) {
+			connections.Add(1)
+			mirror(c)
+		}))
+		s.set(state.OptHTTPReuse, state.Bool(reuse))
+		c := s.dial()
+		io.WriteString(c, requestFor("a/")+connectRequest+"in the tunnel")
+		c.CloseWrite()
+		if got, err := io.ReadAll(c); !strings.HasSuffix(string(got), "200 OK\r\n\r\nin the tunnel") {
+			t.Errorf("http_reuse %t: got %q, %v, want a tunnel", reuse, got, err)
+		}
+		if got := connections.Load(); got != 2 {
+			t.Errorf("http_reuse %t: got %d server connections, want 2", reuse, got)
 		}
 	}
 }

@@ -25,8 +25,9 @@ import (
 )
 
 // lenientServers keep their connections, ignore the method, and leave request bodies unread. As far as
-// each can, it takes its status from X-Status and its body from the hexadecimal X-Body, and states no
-// length if the request has X-Stream. Each appends every request's X-Forwarded-For to dir/clients.log.
+// each can, it takes its status from X-Status and its body from the hexadecimal X-Body, states no
+// length if the request has X-Stream, and miscounts it as X-Length says. Each appends every request's
+// X-Forwarded-For to dir/clients.log.
 var lenientServers = map[string]func(t *testing.T, dir, addr string){
 	"nginx": func(t *testing.T, dir, addr string) {
 		startNginxWith(t, dir, `log_format clients $http_x_forwarded_for;
@@ -100,11 +101,15 @@ func lures() []string {
 		h2c     = "GET / HTTP/1.1|Host: a|Connection: Upgrade, HTTP2-Settings|HTTP2-Settings: AAMAAABk|Upgrade: "
 		body    = "Content-Length: LENGTH||"
 	)
-	// headOf asks for the head of a page that looks like a response, as an uploaded file may.
-	headOf := func(page string) string {
+	// pageAfter completes a request for a page that looks like a response, as an uploaded file may.
+	pageAfter := func(request, page string) string {
 		page = strings.ReplaceAll(page, "|", "\r\n")
-		return "HEAD / HTTP/1.1|Host: a|X-Body: " + hex.EncodeToString([]byte(page)) + "||"
+		return request + " / HTTP/1.1|Host: a|X-Body: " + hex.EncodeToString([]byte(page)) + "|"
 	}
+	const (
+		accepted = "HTTP/1.1 200 OK||"
+		switched = "HTTP/1.1 101 Switching Protocols|Connection: Upgrade|Upgrade: websocket||"
+	)
 	return []string{
 		// A successful response to CONNECT.
 		connect + "|",
@@ -127,9 +132,12 @@ func lures() []string {
 		h2c + "websocket|Upgrade: H2C||",
 
 		// Bytes that pass for either of these responses.
-		headOf("HTTP/1.1 200 OK||") + connect + "|",
-		headOf("HTTP/1.1 101 Switching Protocols|Connection: Upgrade|Upgrade: websocket||") + upgrade + "|",
-		headOf("HTTP/1.1 200 OK||") + connect + "Authorization: NTLM AAAA||",
+		pageAfter("HEAD", accepted) + "|" + connect + "|",
+		pageAfter("HEAD", switched) + "|" + upgrade + "|",
+		pageAfter("HEAD", accepted) + "Authorization: NTLM AAAA||" + connect + "|",
+		pageAfter("GET", accepted) + "X-Status: 304||" + connect + "|",
+		pageAfter("GET", switched) + "X-Status: 204||" + upgrade + "|",
+		pageAfter("GET", switched) + "X-Length: 0||" + upgrade + "|",
 
 		// A body that the server leaves unread.
 		"GET / HTTP/1.1|Host: a|" + body,

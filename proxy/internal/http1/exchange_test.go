@@ -101,19 +101,19 @@ func TestHTTPRequestsAreRelayedAsTheyCome(t *testing.T) {
 }
 
 const (
-	getLine  = "GET / HTTP/1.1\r\n"
-	aGet     = getLine + "\r\n"
-	other    = "GET /other HTTP/1.1\r\n\r\n"
-	closing  = getLine + "Connection: close\r\n\r\n"
-	upgrade  = getLine + "Connection: upgrade\r\nUpgrade: websocket\r\n\r\n"
-	login    = getLine + "Authorization: Negotiate abc\r\n\r\n"
-	upload   = "PUT / HTTP/1.1\r\n" + chunkedEnd + "2\r\nhi\r\n"
-	badLine  = "bad\r\n\r\n"
-	okEnd    = "Content-Length: 2\r\n\r\nhi"
-	answer   = okLine + okEnd
-	switched = "HTTP/1.1 101 \r\nUpgrade: websocket\r\n\r\n"
-	aHead    = "HEAD / HTTP/1.1\r\n\r\n"
-	connect  = "CONNECT a:1 HTTP/1.1\r\n\r\n"
+	getLine   = "GET / HTTP/1.1\r\n"
+	aGet      = getLine + "\r\n"
+	other     = "GET /other HTTP/1.1\r\n\r\n"
+	closing   = getLine + "Connection: close\r\n\r\n"
+	upgrade   = getLine + "Connection: upgrade\r\nUpgrade: websocket\r\n\r\n"
+	login     = getLine + "Authorization: Negotiate abc\r\n\r\n"
+	upload    = "PUT / HTTP/1.1\r\n" + chunkedEnd + "2\r\nhi\r\n"
+	badLine   = "bad\r\n\r\n"
+	okEnd     = "Content-Length: 2\r\n\r\nhi"
+	answer    = okLine + okEnd
+	switched  = "HTTP/1.1 101 \r\nUpgrade: websocket\r\n\r\n"
+	asksLogin = okLine + "Proxy-Authenticate: NTLM\r\n" + okEnd
+	connect   = "CONNECT a:1 HTTP/1.1\r\n\r\n"
 )
 
 // A conversation alternates between an event and the state after it. An event is bytes of the server
@@ -131,9 +131,11 @@ var conversations = map[string]struct {
 	"101 to HTTP/2":     {false, []string{upgrade, "Wait 1 repeat", "HTTP/1.1 101 \r\nUpgrade: h2c\r\n\r\n", "Relay 1"}},
 	"tunnel":            {false, []string{connect + aGet, "Wait 1", okLine + "\r\n", "Tunnel 1"}},
 	"CONNECT, a page":   {false, []string{connect + aGet, "Wait 1", answer, "Relay 2", answer, "Relay 2", other, "Release 2"}},
-	"upgrade after GET": {false, []string{aGet + upgrade, "Wait 2", answer + switched, "Tunnel 2"}},
-	"HEAD, upgrade":     {false, []string{aHead + upgrade, "Wait 1", okLine + "\r\n", "Release 1 reusable", "Restart", "Wait 2 repeat", switched, "Tunnel 2"}},
-	"HEAD with a body":  {false, []string{aHead + aGet + connect, "Wait 2", okLine + "\r\n" + answer + okLine + "\r\n", "Wait 2"}},
+	"GET, then upgrade": {false, []string{aGet, "Relay 1 repeat", answer, "Relay 1 reusable", upgrade, "Release 1 reusable", "Restart", "Wait 2 repeat", switched, "Tunnel 2"}},
+	"surplus":           {false, []string{aGet + connect, "Wait 1", answer + okLine + "\r\n", "Wait 1"}},
+	"claimed login":     {false, []string{login, "Relay 1 login repeat", answer, "Relay 1 reusable login", connect, "Release 1 reusable login"}},
+	"login, tunnel":     {false, []string{aGet, "Relay 1 repeat", asksLogin, "Relay 1 reusable login", connect, "Wait 2 login", okLine + "\r\n", "Tunnel 2 login"}},
+	"login, pipelined":  {false, []string{aGet, "Relay 1 repeat", asksLogin, "Relay 1 reusable login", aGet + connect, "Wait 2 login"}},
 	"reroute":           {false, []string{aGet + other + aGet, "Wait 1", answer, "Release 1 reusable", "Restart", "Relay 3"}},
 	"borrow":            {true, []string{aGet + aGet, "Wait 1 borrows repeat", answer, "Release 1 borrows reusable", "Restart", "Wait 2 borrows repeat"}},
 	"borrow for a body": {true, []string{upload, "Relay 1 borrows", answer, "Relay 1 borrows", "0\r\n\r\n", "Release 1 borrows reusable"}},

@@ -7,6 +7,9 @@ const [host, port] = process.argv[2].split(":");
 http.createServer((request, response) => {
   fs.appendFileSync("clients.log", request.headers["x-forwarded-for"] + "\n");
   response.statusCode = Number(request.headers["x-status"] ?? 200);
+  if (request.headers["x-length"]) {
+    response.setHeader("Content-Length", request.headers["x-length"]);
+  }
   if (request.headers["x-stream"]) {
     response.flushHeaders();
   }
