@@ -30,6 +30,7 @@ type ownStatus struct {
 	standing        Standing
 	lastHeld        tenure // the newest known term in which any node held the addresses with a lease
 	holder          HolderStatus
+	holderSet       time.Time // when holder.Holding or holder.Since last changed
 	addresses       Addresses
 	connections     connectionReport
 	fallback        FallbackStatus
@@ -48,6 +49,7 @@ func (s *Self) SetEligible(ok bool, reason string) {
 // SetFitness sets this node's fitness. The node's impairment (see SetImpairment) and any fault of its
 // disk, which this package monitors itself, are added to f.
 func (s *Self) SetFitness(f Fitness) {
+	s.noteFault() // before f can hide it
 	if was := s.status.update(func(own *ownStatus) { own.fitness = f }); was.fitness == f {
 		return
 	}
@@ -55,6 +57,12 @@ func (s *Self) SetFitness(f Fitness) {
 		k.elector.WakeLoop()
 	}
 	s.core.announce()
+}
+
+// noteFault returns the fault that the report of a move would name now, and remembers it.
+func (s *Self) noteFault() Cause {
+	f, _ := s.fitness(s.status.load(), time.Now())
+	return s.moveLog.noteFitness(f)
 }
 
 // fitness returns this node's fitness with all its faults, and whether raft is blocked on the disk.
@@ -104,14 +112,21 @@ func (s *Self) SetImpairment(i Impairment) {
 // Holding, Missing and Suspension are sent at once, and changes of the other fields within half a
 // second.
 func (s *Self) SetHolderStatus(h HolderStatus) {
-	was := s.status.update(func(own *ownStatus) { own.holder = h }).holder
+	var set time.Time
+	was := s.status.update(func(own *ownStatus) {
+		if h.Holding != own.holder.Holding || !h.Since.Equal(own.holder.Since) {
+			own.holderSet = time.Now()
+		}
+		own.holder = h
+		set = own.holderSet
+	}).holder
 	c := s.core.Load()
 	if c == nil {
 		return
 	}
 	if l := c.elector.Lease(); h.Holding && l.Valid {
 		s.recordTenure(tenure{parseID(c.id), l.Term, s.peerList.Load().self.Addr})
-		s.moveLog.noteHolding(h, FallbackStatus{})
+		s.moveLog.noteHolding(h, set, FallbackStatus{})
 	}
 	if was.Holding != h.Holding || was.Missing != h.Missing || was.Suspension != h.Suspension {
 		c.peers.pushReport()

@@ -95,7 +95,7 @@ func (f *Fallback) SetStatus(now FallbackStatus) {
 		s.fallback = now
 	})
 	if now != (FallbackStatus{}) {
-		f.self.moveLog.noteHolding(was.holder, now)
+		f.self.moveLog.noteHolding(was.holder, was.holderSet, now)
 	}
 	if c != nil && was.fallback != now {
 		f.statusSet.Send()

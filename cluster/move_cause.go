@@ -81,11 +81,11 @@ func causeOfElection(lead leadership, last moves.Tenure, p peer, hb time.Duratio
 	return cmp.Or(direct, causeElection)
 }
 
-// causeOfTransfer returns why a holder with this fitness carries out the plan. exiting says that its
+// causeOfTransfer returns why a holder with this fault carries out the plan. exiting says that its
 // process is about to end.
-func causeOfTransfer(plan transferPlan, own Fitness, exiting bool) string {
+func causeOfTransfer(plan transferPlan, fault Cause, exiting bool) string {
 	switch {
-	case exiting, own.Cause == Stopping:
+	case exiting, fault == Stopping:
 		return causeStopped
 	case plan.why == "" && !plan.raftBlocked:
 		return causeCommand
@@ -95,9 +95,9 @@ func causeOfTransfer(plan transferPlan, own Fitness, exiting bool) string {
 		return causePriority
 	case plan.why == succession.UnlistedReason:
 		return causeUnlisted
-	case own.Cause == DiskFailed, plan.raftBlocked:
+	case fault == DiskFailed, plan.raftBlocked:
 		return causeDisk
-	case own.Cause == TrackFailed:
+	case fault == TrackFailed:
 		return causeCheck
 	}
 	return causeOutdone

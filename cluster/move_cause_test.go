@@ -83,7 +83,7 @@ func TestCauseOfATransfer(t *testing.T) {
 		{plan: transferPlan{why: "track exec fails"}, fault: TrackFailed, want: causeCheck},
 		{plan: transferPlan{why: "reaches no server"}, want: causeOutdone},
 	} {
-		if got := causeOfTransfer(c.plan, Fitness{Cause: c.fault}, c.exiting); got != c.want {
+		if got := causeOfTransfer(c.plan, c.fault, c.exiting); got != c.want {
 			t.Errorf("%+v: got %q, want %q", c, got, c.want)
 		}
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"log/slog"
 	"time"
 
@@ -30,6 +31,7 @@ type moveLog struct {
 
 	record moves.Record
 	own    guarded[ownTenure]
+	fault  guarded[Cause] // see noteFitness
 }
 
 // ownTenure is this process's latest tenure.
@@ -40,14 +42,15 @@ type ownTenure struct {
 
 // noteHolding begins or extends this node's tenure, if the node holds the addresses. The caller has
 // just seen its right to them: a process that wakes from a freeze still has the status of a holder.
-// fallback is zero if that right is a lease.
-func (l *moveLog) noteHolding(h HolderStatus, fallback FallbackStatus) {
+// fallback is zero if that right is a lease. began is when h was first set: in fallback, the right is
+// seen only a moment later.
+func (l *moveLog) noteHolding(h HolderStatus, began time.Time, fallback FallbackStatus) {
 	if !h.Holding {
 		return
 	}
 	var next moves.Tenure
 	if l.own.load().isOver(h) {
-		next = l.newTenure(fallback)
+		next = l.newTenure(began, fallback)
 	}
 	l.own.update(func(own *ownTenure) {
 		if own.isOver(h) {
@@ -62,10 +65,10 @@ func (l *moveLog) noteHolding(h HolderStatus, fallback FallbackStatus) {
 // isOver reports whether h belongs to a later tenure.
 func (t ownTenure) isOver(h HolderStatus) bool { return t.Number == 0 || h.Since.After(t.since) }
 
-// newTenure describes the tenure that this node begins now, but for its number.
-func (l *moveLog) newTenure(fallback FallbackStatus) moves.Tenure {
+// newTenure describes the tenure that this node has just begun, but for its number.
+func (l *moveLog) newTenure(began time.Time, fallback FallbackStatus) moves.Tenure {
 	self := l.hello()
-	t := moves.Tenure{Key: moves.Key{Node: self.Node, Process: self.Boot}, Began: time.Now()}
+	t := moves.Tenure{Key: moves.Key{Node: self.Node, Process: self.Boot}, Began: began}
 	if fallback != (FallbackStatus{}) && !fallback.Incumbent {
 		t.Term = fallback.Term
 		t.Reason = election.ChangeFallback
@@ -77,6 +80,16 @@ func (l *moveLog) newTenure(fallback FallbackStatus) moves.Tenure {
 	t.Reason = lead.Reason
 	t.Observed = causeOfElection(lead, last, l.peers.get(last.Node.String()), l.timeout.get())
 	return t
+}
+
+// noteFitness returns this node's fault, given its fitness now. A holder that has begun to give way
+// has neither a capacity nor a Cause, and its fault may end before the transfer begins. So a fitness
+// that shows no capacity and no fault leaves the fault as it was.
+func (l *moveLog) noteFitness(f Fitness) Cause {
+	if cause := cmp.Or(f.Cause, f.Underlying); cause != "" || !f.Capacity.IsZero() {
+		l.fault.update(func(fault *Cause) { *fault = cause })
+	}
+	return l.fault.load()
 }
 
 // noteYield records why this node has given up its lease, if it was the last holder.

@@ -86,6 +86,85 @@ func TestALeaderThatNeverHeldIsNoMove(t *testing.T) {
 	})
 }
 
+func TestAMoveHasTheFaultThatMadeTheHolderGiveWay(t *testing.T) {
+	fit := Fitness{Capacity: Capacity{All: true}}
+	failed := Fitness{Cause: TrackFailed, Text: "track 8008 fails"}
+	leaving := Fitness{Text: "ending its last term"}
+	for _, test := range []struct {
+		name       string
+		impairment Impairment
+		fitnesses  []Fitness
+		want       string
+	}{
+		{name: "check", fitnesses: []Fitness{failed, leaving, leaving}, want: causeCheck},
+		{name: "check first seen while leaving", fitnesses: []Fitness{{Text: leaving.Text, Underlying: TrackFailed}, leaving}, want: causeCheck},
+		{name: "check as an impairment", impairment: Impairment{Cause: TrackFailed}, fitnesses: []Fitness{leaving}, want: causeCheck},
+		{name: "disk", fitnesses: []Fitness{{Cause: DiskFailed, Text: "no space left"}, leaving}, want: causeDisk},
+		{name: "check has recovered", fitnesses: []Fitness{failed, fit, {Text: "no carrier"}, leaving}, want: causeOutdone},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			racedetector.BubbleOrSkip(t, func(t *testing.T) {
+				c, old := heldCluster(t)
+				for i, n := range c.nodes {
+					if i != old {
+						n.Self.SetFitness(Fitness{Text: "not ready"}) // delays the transfer until the fault is hidden
+					}
+				}
+				time.Sleep(time.Second)
+				c.nodes[old].Self.SetImpairment(test.impairment)
+				for _, f := range test.fitnesses {
+					c.nodes[old].Self.SetFitness(f)
+				}
+				c.nodes[(old+1)%3].Self.SetFitness(fit)
+				c.expectCause(old, test.want)
+			})
+		})
+	}
+}
+
+func TestAMoveBeforeARestartIsPlannedWork(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c, old := heldCluster(t)
+		if err := c.nodes[old].TransferBeforeRestart(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c.expectCause(old, causeStopped)
+		if err := c.nodes[old].TransferIfPrepared(t.Context(), fmt.Sprint("lb", old)); err != nil {
+			t.Fatal(err)
+		}
+		c.takeAddresses()
+		time.Sleep(2 * time.Second)
+		if err := c.nodes[old].TransferIfPrepared(t.Context(), ""); err != nil {
+			t.Fatal(err)
+		}
+		c.expectCause(old, causeCommand)
+	})
+}
+
+// heldCluster returns three eligible nodes, and the one that holds the addresses.
+func heldCluster(t *testing.T) (c *testCluster, holder int) {
+	c = newTestCluster(t, 3)
+	c.form()
+	for i := range c.nodes {
+		c.releaseOnRequest(i)
+	}
+	c.allEligible(c.holder())
+	return c, c.takeAddresses()
+}
+
+// expectCause lets the successor of node old take the addresses, and checks the cause of that move.
+func (c *testCluster) expectCause(old int, want string) {
+	c.t.Helper()
+	time.Sleep(5 * time.Second)
+	c.nodes[old].Self.SetHolderStatus(HolderStatus{})
+	next := c.takeAddresses()
+	time.Sleep(2 * time.Second)
+	got, _ := c.nodes[next].Moves()
+	if len(got) == 0 || got[len(got)-1].Cause != want {
+		c.t.Errorf("got %+v, want a last move with the cause %q", got, want)
+	}
+}
+
 func TestAStatusWithoutALeaseIsNoTenure(t *testing.T) {
 	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
@@ -93,6 +172,22 @@ func TestAStatusWithoutALeaseIsNoTenure(t *testing.T) {
 		standby.Self.SetHolderStatus(HolderStatus{Holding: true, Since: time.Now()})
 		if _, everHeld := standby.Moves(); everHeld {
 			t.Error("got a holder, want none")
+		}
+	})
+}
+
+func TestATenureInFallbackBeginsWhenTheAddressesAreHeld(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		n := c.nodes[(c.form()+1)%3]
+		want := time.Now()
+		for range 2 {
+			n.Self.SetHolderStatus(HolderStatus{Holding: true, Since: want.Add(-time.Second)})
+			time.Sleep(20 * time.Millisecond)
+		}
+		n.Fallback.SetStatus(FallbackStatus{Since: want.Add(-time.Second), Term: 9})
+		if got := n.moveLog.record.Last().Began; !got.Equal(want) {
+			t.Errorf("got %v, want %v", got, want)
 		}
 	})
 }

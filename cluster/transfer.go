@@ -48,6 +48,7 @@ type Transfers struct {
 	active        atomic.Bool               // held by transferLeadership and by flushReleases, to keep another transfer from starting
 	deciding      sync.Mutex                // makes decide and Claim exclude each other
 	exiting       atomic.Bool               // Node.TransferBeforeExit is running
+	restarting    atomic.Bool               // Node.TransferBeforeRestart is running; only for reports
 	release       guarded[election.Release] // the release message of the current or last transfer; restartElection clears it
 	policy        transferPolicy            // the state of the automatic transfers
 	capacityMoves guarded[election.CapacityMoves]
@@ -97,6 +98,14 @@ func (n *Node) TransferBeforeExit(ctx context.Context) error {
 	n.Transfers.exiting.Store(true)
 	defer n.Transfers.exiting.Store(false)
 	return n.Transfer(ctx, "")
+}
+
+// TransferBeforeRestart is TransferIfPrepared to the best successor, for a holder that is about to
+// restart. The report of the move says so.
+func (n *Node) TransferBeforeRestart(ctx context.Context) error {
+	n.Transfers.restarting.Store(true)
+	defer n.Transfers.restarting.Store(false)
+	return n.TransferIfPrepared(ctx, "")
 }
 
 // transferLeadership is the leader's side of Node.Transfer. If plan names no successor, it picks
@@ -255,12 +264,12 @@ func (t *Transfers) runTransfer(ctx context.Context, c *raftCore, plan transferP
 			return err
 		}
 	}
-	fitness, _ := t.self.fitness(t.self.status.load(), time.Now()) // read it now: a node without its lease is never fit
+	fault := t.self.noteFault() // read it now: the fault may end while the lease runs out
 	err := t.endLease(ctx, c, plan, w)
 	if errors.Is(err, errCalledOff) {
 		return err
 	}
-	t.self.moveLog.noteYield(causeOfTransfer(plan, fitness, t.exiting.Load()))
+	t.self.moveLog.noteYield(causeOfTransfer(plan, fault, t.exiting.Load() || t.restarting.Load()))
 	c.peers.pushReport()
 	switch {
 	case err != nil && plan.raftBlocked:

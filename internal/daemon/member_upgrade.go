@@ -132,7 +132,7 @@ const briefDrain = time.Second
 // moveAway transfers the addresses, and returns nil if no connection is left. If nobody takes the
 // addresses, this node goes on serving.
 func (u *upgrader) moveAway(ctx context.Context) error {
-	if err := u.member.node.TransferIfPrepared(ctx, ""); err != nil {
+	if err := u.member.node.TransferBeforeRestart(ctx); err != nil {
 		return err
 	}
 	u.member.owner.AwaitHandover(ctx)

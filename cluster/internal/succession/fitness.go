@@ -19,6 +19,9 @@ type Fitness struct {
 	StillAnnounces bool
 	// StillDefers means that DefersToAnnouncer was true before DiskFailed replaced the Cause.
 	StillDefers bool
+	// Underlying is the Cause that a node which is giving the addresses up would have otherwise. It is
+	// only for the report of the move: no rule may depend on it, and it is not sent to other nodes.
+	Underlying Cause
 }
 
 // Cause is why a node is not eligible, as far as a rule depends on that. It is empty for a node that

@@ -33,7 +33,8 @@ func (r Readiness) notReady() cluster.Fitness {
 	case r.Role.Stopping:
 		return cluster.Unable(cluster.Stopping)
 	case r.Role.State == Leaving && !r.Overdue:
-		return cluster.Fitness{Text: "ending its last term"}
+		r.Role.State = Idle
+		return cluster.Fitness{Text: "ending its last term", Underlying: r.notReady().Cause}
 	case !r.Role.KnowsSettings():
 		return cluster.Unable(cluster.NoSettings)
 	case errors.Is(r.Unmet, cluster.ErrTrack):

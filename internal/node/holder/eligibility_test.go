@@ -72,6 +72,16 @@ func TestIneligibleReasonOfSeveralFaults(t *testing.T) {
 	}
 }
 
+func TestALeavingNodeKeepsItsFailedCheckForTheReport(t *testing.T) {
+	for unmet, cause := range map[error]cluster.Cause{cluster.ErrTrack: cluster.TrackFailed, ErrNotOpen: "", nil: ""} {
+		r := Readiness{Role: Role{State: Leaving}, Addresses: 1, Unmet: unmet}
+		want := cluster.Fitness{Text: "ending its last term", Underlying: cause}
+		if got := r.Fitness(); got != want {
+			t.Errorf("%v: got %+v, want %+v", unmet, got, want)
+		}
+	}
+}
+
 // Of two evils the smaller one: some faults do not count where nobody else is.
 func TestMayAcquireWhereNobodyElseCan(t *testing.T) {
 	sick := Readiness{Role: Role{State: Standby}, Addresses: 2, Disk: errors.New("disk: a sync takes 3 s")}
