@@ -16,6 +16,8 @@ func TestHelpOnATerminalNeedsNoPen(t *testing.T) {
 	}{
 		{"help timeout", config.Help("timeout"), done},
 		{"help all", config.Help(""), done},
+		{"help cluster drain", config.Help("cluster"), done},
+		{"help nonsense drain", config.Help("nonsense"), refused},
 		{"help nonsense", config.Help("nonsense"), refused},
 		{"help maxconn", config.Help("maxconn") + "hint: " + config.HelpHint("maxconn") + "\n", refused},
 	} {

@@ -96,6 +96,9 @@ func run(ctx context.Context, args []string, preset string, stdout, stderr io.Wr
 		return done
 	}
 	defer r.printNotices(stderr)
+	if len(r.words) > 2 && r.words[0] == "help" && r.onTerminal(stdout) {
+		r.words = r.words[:2] // the entry of a command covers its actions
+	}
 	switch help := localHelp(r.words, r.onTerminal(stdout)); {
 	case help != "" && r.format != "json":
 		io.WriteString(stdout, help)
