@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -71,29 +72,37 @@ func (r *request) followEvents(ctx context.Context, stdout, stderr io.Writer) in
 	}
 }
 
-// seenEvents are the event lines of all earlier replies. The events of a node that is unreachable
+// seenEvents counts the events, by their eventKey, in all earlier replies. The events of a node that is unreachable
 // for a while must not count as new when they reappear.
-type seenEvents map[string]bool
+type seenEvents map[string]int
 
 // maxSeenEvents bounds seenEvents; beyond it only the last reply is kept.
 const maxSeenEvents = 100_000
 
 // add returns the events of a reply that were not there before.
 func (s seenEvents) add(reply []byte) (news []string) {
-	all := slices.Collect(strings.Lines(string(reply)))
-	for _, line := range all {
-		if !s[line] && eventLine.MatchString(strings.TrimSuffix(line, "\n")) {
+	counts := seenEvents{}
+	for line := range strings.Lines(string(reply)) {
+		key := eventKey(line)
+		counts[key]++
+		if counts[key] > s[key] && eventLine.MatchString(strings.TrimSuffix(line, "\n")) {
 			news = append(news, line)
 		}
 	}
 	if len(s) > maxSeenEvents {
 		clear(s)
 	}
-	for _, line := range all {
-		s[line] = true
+	for key, n := range counts {
+		s[key] = max(s[key], n)
 	}
 	return news
 }
+
+var nodesOfAMove = regexp.MustCompile(`^(\S+ move) from .*?: `)
+
+// eventKey returns what identifies the event in a line. The nodes of a move do not: one that is not
+// heard may be shown by its address, and later by its name.
+func eventKey(line string) string { return nodesOfAMove.ReplaceAllString(line, "$1 ") }
 
 func (r *request) printEvent(w io.Writer, line string) {
 	o, _ := events(line)
