@@ -95,7 +95,7 @@ func (h *Handler) clusterStatus() *clusterStatus {
 	}
 	s.onePasses, s.keyFile, s.unit = h.Local().Tracking.ExpectOne, h.Local().ClusterKey, h.Local().Instance.Unit()
 	s.peers = h.Local().Peers
-	s.moves = h.moves()
+	s.moves = reportedMoves(h.node, h.Local().HasHolder())
 	s.self().Fallback = self.Role.Fallback
 	s.dropStaleHolders()
 	return s

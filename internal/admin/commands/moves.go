@@ -7,14 +7,20 @@ import (
 	"pen/internal/admin/facts"
 )
 
-// moves returns the moves of the addresses, oldest first. A cluster without a holder has none, and
-// reports its changes of leader instead. A witness need not have a `vip` in its own file.
-func (h *Handler) moves() []cluster.Move {
-	all, everHeld := h.node.Moves()
-	if everHeld || h.Local().HasHolder() {
+// moveSource is what reportedMoves needs of a cluster.Node.
+type moveSource interface {
+	Moves() (_ []cluster.Move, everHeld bool)
+	LeaderChanges() []cluster.LeaderChange
+}
+
+// reportedMoves returns the moves of the addresses, oldest first. A cluster without a holder has none,
+// and reports its changes of leader instead. A witness need not have a `vip` in its own file.
+func reportedMoves(n moveSource, hasHolder bool) []cluster.Move {
+	all, everHeld := n.Moves()
+	if everHeld || hasHolder {
 		return all
 	}
-	for _, c := range h.node.LeaderChanges() {
+	for _, c := range n.LeaderChanges() {
 		all = append(all, cluster.Move{From: c.From, To: c.To, At: c.At, Term: c.Term, Reason: c.Reason})
 	}
 	return all
