@@ -58,6 +58,7 @@ var harmlessDifferences = map[string]func(difference) bool{
 		return d.respelled != nil && d.aspect != host && (d.got[d.aspect] == d.respelled[d.aspect] || d.got.refuses() && d.respelled.refuses())
 	},
 	"query at `monitor-uri`": func(difference) bool { return false }, // no client sends one
+	"HTTP/2 with TLS":        func(difference) bool { return false }, // no client offers it
 	"slow request heads":     func(difference) bool { return false }, // there are none
 	"health checks":          func(difference) bool { return false }, // not compared
 	"6to4 clients":           func(difference) bool { return false }, // there are none
