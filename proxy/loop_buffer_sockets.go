@@ -27,6 +27,12 @@ const (
 	// unsentTime is how long the unsent data in an HTTP/2 client's socket should last. A response waits
 	// for that long behind a download, and a loop that is late by less does not slow the download.
 	unsentTime = 20 * time.Millisecond
+	// firstUnsent is that limit until the client has taken as much. A lower one keeps a fast client's
+	// download expensive long after its start.
+	firstUnsent = 512 << 10
+	// fitUnsentEvery is after how many written bytes that limit is adapted. A full socket is no trigger: a
+	// fast client never fills it, although a low limit splits each write.
+	fitUnsentEvery = 256 << 10
 )
 
 // beforeRead limits the receive buffer of a new or busy socket if the budget has no room, since one
@@ -116,10 +122,14 @@ func (l *loop) maxUnsent(c *conn) int {
 }
 
 // unsentFor returns the limit on the unsent data of an HTTP/2 client that takes rate bytes a second, and
-// has taken total bytes. The rate of a connection's first bytes says little, since shapers let a burst pass.
+// has taken total bytes. The rate of a connection's first bytes says little: they may have had nothing to
+// wait for, or have passed a shaper as a burst.
 func unsentFor(rate, total uint64, most int) int {
+	if total < firstUnsent {
+		return min(firstUnsent, most)
+	}
 	lasting := rate / uint64(time.Second/unsentTime)
-	return int(min(max(min(lasting, total/4), bufferSize), uint64(most)))
+	return int(min(max(min(lasting, total), bufferSize), uint64(most)))
 }
 
 // fitUnsent adapts the limit on an HTTP/2 client's unsent data to its rate, unless memory is tight.

@@ -21,7 +21,7 @@ func TestOnlyHTTP2ClientsHaveLittleUnsentData(t *testing.T) {
 		usual   int
 	}{
 		{name: "HTTP1", usual: memory / bufferShare / unsentShare},
-		{name: "HTTP2", isHTTP2: true, usual: bufferSize},
+		{name: "HTTP2", isHTTP2: true, usual: firstUnsent},
 	} {
 		t.Run(client.name, func(t *testing.T) {
 			s := newSafe(t, Options{Memory: memory}, sizedPages(t)...)
@@ -65,11 +65,12 @@ func TestUnsentDataOfAnHTTP2ClientFollowsItsRate(t *testing.T) {
 		rate, total uint64
 		want        int
 	}{
-		{name: "unknown", want: bufferSize},
+		{name: "at the start", rate: 1000, total: 100, want: firstUnsent},
+		{name: "unknown", total: firstUnsent, want: bufferSize},
 		{name: "20 Mbit/s", rate: 2.5e6, total: 1 << 30, want: bufferSize},
 		{name: "200 Mbit/s", rate: 25e6, total: 1 << 30, want: 500_000},
 		{name: "10 Gbit/s", rate: 1.25e9, total: 1 << 30, want: most},
-		{name: "a first burst", rate: 1.25e9, total: 400_000, want: 100_000},
+		{name: "a first burst", rate: 1.25e9, total: 600_000, want: 600_000},
 	} {
 		if got := unsentFor(test.rate, test.total, most); got != test.want {
 			t.Errorf("%s: got %d bytes, want %d", test.name, got, test.want)
@@ -85,11 +86,8 @@ func TestFastHTTP2ClientGetsMoreUnsentData(t *testing.T) {
 	response, err := s.browser().RoundTrip(request)
 	must(t, err)
 	defer response.Body.Close()
-	s.eachConn(func(_ *loop, c *conn) { // so that the socket is often full
-		unix.SetsockoptInt(int(c.half[clientSide].fd), unix.SOL_SOCKET, unix.SO_SNDBUF, bufferSize)
-	})
 	eventually(t, "the limit has risen", func() bool {
 		io.CopyN(io.Discard, response.Body, 1<<20)
-		return s.unsentLimit() > bufferSize
+		return s.unsentLimit() > firstUnsent
 	})
 }

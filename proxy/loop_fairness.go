@@ -5,7 +5,7 @@ import "slices"
 const (
 	// bulkShare is how many bytes a loop relays for all bulk transfers together before it looks for new
 	// events. Small messages wait for that long.
-	bulkShare = 128 << 10
+	bulkShare = 192 << 10
 
 	// turnBudget is the most bytes that one direction of a connection relays at a stretch, however large
 	// the budget of the turn is.
@@ -28,6 +28,7 @@ type fairness struct {
 	ready     []connRef // connections that continue in this turn or the next, see queueTurn
 	transfers []connRef // bulk transfers that wait for a budget, see queueTransfer
 	due       int       // how many of the transfers were waiting when this turn began
+	stretch   int       // bytes that the first transfer in line has moved since it got there
 }
 
 func (f *fairness) beginTurn(events int) {
@@ -103,9 +104,28 @@ func (l *loop) resumeTransfers() {
 	f.left = bulkShare + f.steps/stepsPerBuffer*bufferSize
 	done := 0
 	for ; done < f.due && !f.isUsedUp(); done++ {
-		l.resume(f.transfers[done])
+		if l.resumeTransfer(f.transfers[done]) {
+			break
+		}
 	}
 	f.transfers = slices.Delete(f.transfers, 0, done)
+}
+
+// resumeTransfer continues the transfer that is first in line, and reports whether it stays there. It
+// does if the turn has ended before it has moved turnBudget: shorter stretches cost CPU time, since each
+// change of the connection finds the caches cold.
+func (l *loop) resumeTransfer(ref connRef) (staysFirst bool) {
+	f := &l.fairness
+	left, waiting := f.left, len(f.transfers)
+	l.resume(ref)
+	f.stretch += left - f.left
+	last := len(f.transfers) - 1
+	if rejoined := last >= waiting && f.transfers[last] == ref; rejoined && f.isUsedUp() && f.stretch < turnBudget {
+		f.transfers = f.transfers[:last]
+		return true
+	}
+	f.stretch = 0
+	return false
 }
 
 func (l *loop) resume(ref connRef) {

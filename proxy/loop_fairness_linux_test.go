@@ -443,6 +443,36 @@ func TestTransfersShareTheBudgetInTheOrderOfTheirLine(t *testing.T) {
 	})
 }
 
+func TestATransferStaysFirstInLineForOneStretch(t *testing.T) {
+	needNativeSockets(t)
+	for _, test := range []struct {
+		name        string
+		moved, sent int
+		want        bool
+	}{
+		{name: "at its start", sent: bufferSize, want: true},
+		{name: "at its end", moved: turnBudget - bufferSize, sent: bufferSize},
+		{name: "without further data", sent: 100},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			d := newQueuedDownload(t)
+			d.server.Write(make([]byte, test.sent))
+			d.eachConn(func(l *loop, c *conn) {
+				poll.Expect(t, hangs, func() bool { return unreadBytes(c.half[serverSide].fd) == test.sent }, func() string { return "the data has arrived" })
+				c.half[serverSide].flags |= readable
+				f := &l.fairness
+				f.transfers = []connRef{{c.index, c.half[clientSide].gen}}
+				f.left = 1
+				f.stretch = test.moved
+				got := l.resumeTransfer(f.transfers[0])
+				if got != test.want || (got && len(f.transfers) != 1) || got != (f.stretch > 0) {
+					t.Errorf("got first in line: %t, with %d entries after %d bytes; want %t", got, len(f.transfers), f.stretch, test.want)
+				}
+			})
+		})
+	}
+}
+
 func unreadBytes(fd sock.FD) int {
 	n, _ := unix.IoctlGetInt(int(fd), unix.SIOCINQ)
 	return n
