@@ -145,7 +145,7 @@ PEERS ?= bin/peers
 # The Go that we ship, and OpenSSL's own defaults: a machine's policy on curves can slow the peers down.
 bench: export GOTOOLCHAIN = $(TOOLCHAIN)
 bench: export OPENSSL_CONF = /dev/null
-bench: build ## beside haproxy, nginx, dnsdist and keepalived, in about 50 minutes (root); writes docs/benchmarks.md, or only the rows of CASES
+bench: build ## beside haproxy, nginx, dnsdist and keepalived, in about an hour (root); writes docs/benchmarks.md, or only the rows of CASES
 	.ci/peers bench
 	go build -trimpath -o bin/ ./bench ./bench/clients ./bench/failover ./bench/large
 	[ -z '$(PEERS)' ] || [ -x '$(PEERS)/haproxy' ] || bench/unpack-peers '$(PEERS)'

@@ -167,6 +167,7 @@ func benchmarks() []benchmark {
 		{Name: "pair", Rounds: 3, Command: []string{"failover", "-pair"}},
 		{Name: "connections", Rounds: 3, Command: []string{"failover", "-connections", "-run=^(move|killed|power lost)$"}},
 	}
+	all = append(all, capacityCases()...)
 	for i := range all {
 		all[i].setDefaults()
 	}
