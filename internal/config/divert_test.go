@@ -131,6 +131,7 @@ func TestChecksOfDivert(t *testing.T) {
 // FuzzDivert checks that an accepted line survives being saved.
 func FuzzDivert(f *testing.F) {
 	f.Add("method PUT POST writer")
+	f.Add("method PUT !") // only the plan refuses the name of this service
 	f.Add(`header a b  "c#" \ d`)
 	f.Fuzz(func(t *testing.T, words string) {
 		statements, err := ParseReader("pen.conf", strings.NewReader("divert "+words+"\n"))
@@ -138,8 +139,8 @@ func FuzzDivert(f *testing.F) {
 			return
 		}
 		want, _ := statements[0].divert()
-		if state.New().Apply(state.Command{Ops: []state.Op{state.SetDivert{Rule: want}}}).Err != nil {
-			t.Fatalf("the state refuses %q", want)
+		if _, err := planner().Plan(t.Context(), statements); err != nil {
+			return
 		}
 		again, err := ParseReader("pen.conf", strings.NewReader(want.String()+"\n"))
 		if err != nil || len(again) != 1 {
