@@ -393,9 +393,6 @@ func TestDialEnds(t *testing.T) {
 			t.Errorf("no way: %v after %s", err, time.Since(start))
 		}
 		p.Close()
-		for len(p.(*lan.Port).Queue) > 0 {
-			(<-p.(*lan.Port).Queue).Close()
-		}
 		if len(a.Refused()) != 0 {
 			t.Errorf("refused: %+v", a.Refused())
 		}

@@ -55,7 +55,7 @@ func (l *Net) Partition(cut func(a, b netip.Addr) bool) {
 type Port struct {
 	lan    *Net
 	at     netip.AddrPort
-	Queue  chan net.Conn
+	queue  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
@@ -67,7 +67,7 @@ func (l *Net) Listen(at netip.AddrPort) (net.Listener, error) {
 	if l.ports[at] != nil {
 		return nil, syscall.EADDRINUSE
 	}
-	p := &Port{lan: l, at: at, Queue: make(chan net.Conn, 64), closed: make(chan struct{})}
+	p := &Port{lan: l, at: at, queue: make(chan net.Conn, 64), closed: make(chan struct{})}
 	l.ports[at] = p
 	return p, nil
 }
@@ -75,14 +75,14 @@ func (l *Net) Listen(at netip.AddrPort) (net.Listener, error) {
 // Accept implements net.Listener.
 func (p *Port) Accept() (net.Conn, error) {
 	select {
-	case c := <-p.Queue:
+	case c := <-p.queue:
 		return c, nil
 	case <-p.closed:
 		return nil, net.ErrClosed
 	}
 }
 
-// Close implements net.Listener.
+// Close implements net.Listener. Like a kernel, it ends the connections that nobody has accepted.
 func (p *Port) Close() error {
 	p.once.Do(func() {
 		p.lan.Mu.Lock()
@@ -90,7 +90,20 @@ func (p *Port) Close() error {
 		p.lan.Mu.Unlock()
 		close(p.closed)
 	})
+	p.dropQueue()
 	return nil
+}
+
+// dropQueue closes the connections that wait for Accept.
+func (p *Port) dropQueue() {
+	for {
+		select {
+		case c := <-p.queue:
+			_ = c.Close()
+		default:
+			return
+		}
+	}
 }
 
 // Addr implements net.Listener.
@@ -117,7 +130,12 @@ func (l *Net) Dial(ctx context.Context, from netip.Addr, to netip.AddrPort) (net
 	l.conns[ours], l.conns[theirs] = struct{}{}, struct{}{}
 	l.Mu.Unlock()
 	select {
-	case p.Queue <- theirs:
+	case p.queue <- theirs:
+		select {
+		case <-p.closed: // Close may have emptied the queue just before
+			p.dropQueue()
+		default:
+		}
 		return ours, nil
 	case <-p.closed:
 		_ = ours.Close()
