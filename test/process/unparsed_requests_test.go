@@ -26,8 +26,9 @@ import (
 
 // lenientServers keep their connections, ignore the method, and leave request bodies unread. As far as
 // each can, it takes its status from X-Status and its body from the hexadecimal X-Body, states no
-// length if the request has X-Stream, and miscounts it as X-Length says. Each appends every request's
-// X-Forwarded-For to dir/clients.log.
+// length if the request has X-Stream, and miscounts it as X-Length says. With X-Pause it pauses before
+// the body, and with status 401 it asks for an NTLM login. Each appends every request's X-Forwarded-For
+// to dir/clients.log.
 var lenientServers = map[string]func(t *testing.T, dir, addr string){
 	"nginx": func(t *testing.T, dir, addr string) {
 		startNginxWith(t, dir, `log_format clients $http_x_forwarded_for;
@@ -97,7 +98,8 @@ func lenientHandler(log io.Writer) http.HandlerFunc {
 func lures() []string {
 	const (
 		connect = "CONNECT a:80 HTTP/1.1|Host: a:80|"
-		upgrade = "GET / HTTP/1.1|Host: a|Connection: Upgrade|Upgrade: websocket|"
+		offer   = "Connection: Upgrade|Upgrade: websocket|"
+		upgrade = "GET / HTTP/1.1|Host: a|" + offer
 		h2c     = "GET / HTTP/1.1|Host: a|Connection: Upgrade, HTTP2-Settings|HTTP2-Settings: AAMAAABk|Upgrade: "
 		body    = "Content-Length: LENGTH||"
 	)
@@ -138,6 +140,8 @@ func lures() []string {
 		pageAfter("GET", accepted) + "X-Status: 304||" + connect + "|",
 		pageAfter("GET", switched) + "X-Status: 204||" + upgrade + "|",
 		pageAfter("GET", switched) + "X-Length: 0||" + upgrade + "|",
+		pageAfter("GET", switched) + "X-Status: 103|" + offer + "|",
+		upgrade + "X-Status: 401||" + pageAfter("HEAD", switched) + "X-Pause: 1|" + offer + "|" + upgrade + "|",
 
 		// A body that the server leaves unread.
 		"GET / HTTP/1.1|Host: a|" + body,

@@ -112,12 +112,13 @@ const (
 	okEnd     = "Content-Length: 2\r\n\r\nhi"
 	answer    = okLine + okEnd
 	switched  = "HTTP/1.1 101 \r\nUpgrade: websocket\r\n\r\n"
-	asksLogin = okLine + "Proxy-Authenticate: NTLM\r\n" + okEnd
+	asksLogin = "HTTP/1.1 407 \r\nProxy-Authenticate: NTLM\r\n" + okEnd
+	hints     = "HTTP/1.1 103 \r\n"
 	connect   = "CONNECT a:1 HTTP/1.1\r\n\r\n"
 )
 
 // A conversation alternates between an event and the state after it. An event is bytes of the server
-// ("HTTP/..."), "EOF" from it, "Restart", or bytes of the client.
+// ("HTTP/..."), "EOF" from it, "Restart", "Inherit", or bytes of the client.
 var conversations = map[string]struct {
 	borrows bool
 	steps   []string
@@ -136,6 +137,17 @@ var conversations = map[string]struct {
 	"claimed login":     {false, []string{login, "Relay 1 login repeat", answer, "Relay 1 reusable login", connect, "Release 1 reusable login"}},
 	"login, tunnel":     {false, []string{aGet, "Relay 1 repeat", asksLogin, "Relay 1 reusable login", connect, "Wait 2 login", okLine + "\r\n", "Tunnel 2 login"}},
 	"login, pipelined":  {false, []string{aGet, "Relay 1 repeat", asksLogin, "Relay 1 reusable login", aGet + connect, "Wait 2 login"}},
+	"login, upgrade":    {false, []string{upgrade, "Wait 1 repeat", strings.Replace(asksLogin, "407", "401", 1), "Relay 1 reusable login", upgrade, "Wait 2 login", switched, "Tunnel 2 login"}},
+	"login, a page":     {false, []string{aGet, "Relay 1 repeat", asksLogin, "Relay 1 reusable login", aGet, "Relay 2 login", answer, "Relay 2 reusable login", connect, "Release 2 reusable login"}},
+	"a page, login":     {false, []string{aGet + aGet, "Relay 2", answer + asksLogin, "Relay 2 reusable login", connect, "Release 2 reusable login"}},
+	"login after HEAD":  {false, []string{"HEAD / HTTP/1.1\r\n\r\n", "Relay 1 repeat", strings.TrimSuffix(asksLogin, "hi"), "Relay 1 reusable login", connect, "Release 1 reusable login"}},
+	"login completed":   {false, []string{aGet, "Relay 1 repeat", strings.Replace(asksLogin, "407", "200", 1), "Relay 1 reusable login", connect, "Release 1 reusable login"}},
+	"other challenge":   {false, []string{connect, "Wait 1", strings.Replace(asksLogin, "NTLM", "Basic", 1), "Relay 1 reusable", connect, "Release 1 reusable"}},
+	"login, inherited":  {false, []string{aGet, "Relay 1 repeat", "Inherit", "Relay 1 repeat", asksLogin, "Relay 1 reusable login", connect, "Release 1 reusable login"}},
+	"hints, upgrade":    {false, []string{upgrade, "Wait 1 repeat", hints + "Content-Length: 0\r\n\r\n" + switched, "Tunnel 1"}},
+	"hints with a body": {false, []string{upgrade, "Wait 1 repeat", hints + "Content-Length: 37\r\n\r\n" + switched, "Relay 1"}},
+	"hints with chunks": {false, []string{connect, "Wait 1", hints + chunkedEnd + okLine + "\r\n", "Relay 1"}},
+	"framed hints":      {false, []string{aGet, "Relay 1 repeat", hints + chunkedEnd + answer, "Relay 1 reusable"}},
 	"reroute":           {false, []string{aGet + other + aGet, "Wait 1", answer, "Release 1 reusable", "Restart", "Relay 3"}},
 	"borrow":            {true, []string{aGet + aGet, "Wait 1 borrows repeat", answer, "Release 1 borrows reusable", "Restart", "Wait 2 borrows repeat"}},
 	"borrow for a body": {true, []string{upload, "Relay 1 borrows", answer, "Relay 1 borrows", "0\r\n\r\n", "Release 1 borrows reusable"}},
@@ -167,6 +179,8 @@ func (d *driver) play(event string) {
 	switch {
 	case event == "EOF":
 		d.ServerEnded()
+	case event == "Inherit":
+		d.Inherit()
 	case event == "Restart":
 		d.Restart()
 		d.client("")

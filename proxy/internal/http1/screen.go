@@ -12,7 +12,10 @@ type screen struct {
 }
 
 // Inherit notes that the server's connection has carried earlier requests, possibly of other clients.
-func (x *Exchange) Inherit() { x.screen = screen{active: true} }
+func (x *Exchange) Inherit() {
+	x.screen = screen{active: true}
+	x.responses.served = true
+}
 
 // Screen is called with the server's bytes, and returns the bytes to pass to FromServer or
 // EditResponses. After Inherit it returns nothing until the server's bytes are known to begin with a
@@ -44,4 +47,7 @@ func (x *Exchange) Screen(b []byte) []byte {
 func (x *Exchange) SentLeftovers() bool { return x.screen.failed }
 
 // ForgetServer undoes Inherit, so that an unanswered request can be sent on another connection.
-func (x *Exchange) ForgetServer() { x.screen = screen{} }
+func (x *Exchange) ForgetServer() {
+	x.screen = screen{}
+	x.responses.served = false
+}
