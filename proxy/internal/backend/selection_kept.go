@@ -71,6 +71,18 @@ func (s *Service) MustLeave(v *Server, client netip.Addr, now state.Time) bool {
 	return cfg.isForbidden(v) || (cfg.Queue.Places > 0 && !cfg.Stubborn && s.AllFull(v, client, now))
 }
 
+// SelectKept is Select for a request that needs a new connection, although its client has kept one to
+// the server in slot kept. That server is the first choice even without stickiness, since a login may be
+// under way there. The caller must have checked Admits.
+func (s *Service) SelectKept(client netip.Addr, port uint16, kept int, now state.Time) Selection {
+	client = inet.Canonical(client)
+	if !s.config.Load().takesBack(kept, client, now) {
+		return s.Select(client, port, now)
+	}
+	_, slot := s.affinity.Record(client, now)
+	return Selection{clientSlot: int32(slot), index: int16(kept), remembered: int16(kept), origin: byMemory}
+}
+
 // NoteRequest renews the client's affinity entry for a request that uses a kept connection, and so has
 // no selection. Otherwise `tracking` would forget a busy client.
 func (s *Service) NoteRequest(client netip.Addr, now state.Time) {
