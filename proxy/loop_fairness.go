@@ -50,8 +50,9 @@ func (f *fairness) isUsedUp() bool { return f.left <= 0 }
 // hasWaiting reports whether a connection waits for a turn that no event will announce.
 func (f *fairness) hasWaiting() bool { return len(f.ready) > 0 || len(f.transfers) > 0 }
 
-// budget returns how many bytes one direction of a connection may relay now. It is at least one buffer,
-// so that a small message does not have to wait in line.
+// budget returns how many bytes each direction of a connection may relay now. It is at least one buffer,
+// so that a small message does not have to wait in line. A relay asks once for both directions, or the
+// first would leave little to the second.
 func (f *fairness) budget() int { return min(max(f.left, bufferSize), turnBudget) }
 
 // queueTurn schedules a short step of c, which does not wait for the bulk transfers.

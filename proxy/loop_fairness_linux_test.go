@@ -443,6 +443,38 @@ func TestTransfersShareTheBudgetInTheOrderOfTheirLine(t *testing.T) {
 	})
 }
 
+func TestAnUploadLeavesItsConnectionsDownloadTheSameBudget(t *testing.T) {
+	needNativeSockets(t)
+	const size = bufferSize + 1000
+	const length = "Content-Length: 1000000\r\n\r\n"
+	for _, isHTTP := range []bool{false, true} {
+		servers := make(chan duplex)
+		s := newTestProxy(t, Options{}, startServer(t, loopback, func(c duplex) {
+			servers <- c
+			<-t.Context().Done()
+		}))
+		s.set(state.OptHTTP, state.Bool(isHTTP))
+		client := s.dial()
+		io.WriteString(client, "PUT / HTTP/1.1\r\nHost: a\r\n"+length)
+		server := <-servers
+		exchangeBetween(t, server, client, "HTTP/1.1 200 OK\r\n"+length)
+		s.eachConn(func(l *loop, c *conn) {
+			for side, sender := range map[int]duplex{clientSide: client, serverSide: server} {
+				h := &c.half[side]
+				must(t, unix.SetsockoptInt(int(h.fd), unix.SOL_SOCKET, unix.SO_RCVBUF, 2*size))
+				sender.Write(make([]byte, size))
+				poll.Expect(t, hangs, func() bool { return unreadBytes(h.fd) == size }, func() string { return "the data has arrived" })
+				h.flags |= readable
+			}
+			l.fairness.left = size
+			l.relay(c)
+			if up, down := unreadBytes(c.half[clientSide].fd), unreadBytes(c.half[serverSide].fd); up+down > 0 {
+				t.Errorf("HTTP %t: got %d bytes left to upload and %d to download, want none", isHTTP, up, down)
+			}
+		})
+	}
+}
+
 func TestATransferStaysFirstInLineForOneStretch(t *testing.T) {
 	needNativeSockets(t)
 	for _, test := range []struct {

@@ -41,10 +41,11 @@ func (l *loop) relay(c *conn) {
 		l.serveIdler(c)
 		return
 	}
-	more := l.pump(c, clientSide)
-	more = l.pump(c, serverSide) || more
+	budget := l.fairness.budget()
+	more := l.pump(c, clientSide, budget)
+	more = l.pump(c, serverSide, budget) || more
 	if c.half[clientSide].flags&(writeFailed|readable) == writeFailed|readable {
-		more = l.pump(c, clientSide) || more // read the remaining input of a client that cannot be written to
+		more = l.pump(c, clientSide, budget) || more // read the remaining input of a client that cannot be written to
 	}
 	if c.half[clientSide].is(countsBytes) {
 		l.checkBytes(c)
@@ -67,12 +68,12 @@ func (l *loop) endTurn(c *conn, more bool) {
 //
 // It reads only while the destination is writable, and buffers only the rest of the last write. So
 // a slow reader slows its sender down, and costs one buffer.
-func (l *loop) pump(c *conn, side int) bool {
+func (l *loop) pump(c *conn, side, budget int) bool {
 	src, dst := &c.half[side], &c.half[1-side]
 	if src.pending != nil && !l.flush(c, src, dst) {
 		return false
 	}
-	for left := l.fairness.budget(); src.flags&(readable|readEnded) == readable && dst.flags&(writable|writeFailed) == writable; {
+	for left := budget; src.flags&(readable|readEnded) == readable && dst.flags&(writable|writeFailed) == writable; {
 		if left <= 0 {
 			return true
 		}
