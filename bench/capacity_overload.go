@@ -15,15 +15,28 @@ import (
 
 // overloadRound offers each proxy twice as many new TLS clients as the pen under test can serve.
 func (j job) overloadRound(proxies []limited) (r report.Round, err error) {
-	most, err := j.h2loadTurn(proxies[0])
+	most, err := j.mostHandshakes(proxies[0])
 	if err != nil {
 		return r, err
 	}
-	if most.Failed > 0 || most.Answered == 0 {
-		return r, fmt.Errorf("measure the capacity for handshakes: %s %s", proxies[0].ID, most.Flaw())
+	return capacityRound(len(proxies), func(i int) (report.Turn, error) { return j.overloadTurn(proxies[i], 2*most) })
+}
+
+// mostHandshakes returns how many new clients a second p can serve with its share. It takes the best of
+// several turns, since a cold or disturbed one understates that.
+func (j job) mostHandshakes(p limited) (most float64, err error) {
+	const turns = 3
+	for range turns {
+		t, err := j.h2loadTurn(p)
+		if err != nil {
+			return 0, err
+		}
+		if t.Failed > 0 || t.Answered == 0 {
+			return 0, fmt.Errorf("measure the capacity for handshakes: %s %s", p.ID, t.Flaw())
+		}
+		most = max(most, t.Rate()*t.Share)
 	}
-	offered := 2 * most.Rate() * most.Share
-	return capacityRound(len(proxies), func(i int) (report.Turn, error) { return j.overloadTurn(proxies[i], offered) })
+	return most, nil
 }
 
 func (j job) overloadTurn(p limited, offered float64) (t report.Turn, err error) {

@@ -14,6 +14,10 @@ const (
 	maxLoadBusy   = 0.9
 )
 
+// maxServed is the largest part of the new clients that a proxy can serve in an overload. They arrive at
+// twice pen's capacity, and a rival may be somewhat faster.
+const maxServed = 0.6
+
 // noResult begins the cell of a row whose figures would not be the proxies' capacity.
 const noResult = "**no result:** "
 
@@ -43,6 +47,8 @@ func (t Turn) Flaw() string {
 		return "did not have all its clients throughout"
 	case t.Answered == 0 && t.Offered == 0:
 		return "answered nothing"
+	case t.Offered > 0 && float64(t.Answered) > maxServed*t.Offered*t.Seconds:
+		return "was not overloaded"
 	case t.CPU < minUseOfShare*t.Share*t.Seconds:
 		return "did not use its share"
 	case t.LoadBusy > maxLoadBusy:

@@ -32,6 +32,8 @@ func TestProofThatTheProxyWasTheLimit(t *testing.T) {
 		{"late clients", func(t *Turn) { t.Late = true }, "did not have all its clients throughout"},
 		{"no answer", func(t *Turn) { t.Answered = 0 }, "answered nothing"},
 		{"no answer in an overload", func(t *Turn) { *t = Turn{Seconds: 1, Share: 0.2, CPU: 0.2, Offered: 9} }, ""},
+		{"half of an overload", func(t *Turn) { t.Offered = 2 * float64(t.Answered) / t.Seconds }, ""},
+		{"most of an overload", func(t *Turn) { t.Offered = 1.5 * float64(t.Answered) / t.Seconds }, "was not overloaded"},
 	} {
 		turn := turnAt(1000)
 		c.change(&turn)
