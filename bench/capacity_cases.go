@@ -46,7 +46,7 @@ func capacityCases() []benchmark {
 
 		{Name: "capacity-site", Shape: browsers, Cluster: true, Site: true, Rounds: 6, Time: time.Second},
 		// A proxy that serves in order of arrival falls behind by the clients' patience within the warm-up.
-		{Name: "capacity-overload", Shape: https(20), capacity: capacity{Share: 20, Requests: 400, Overload: true}, Rounds: 2, WarmUp: 4500 * ms, Time: 3 * time.Second},
+		{Name: "capacity-overload", Shape: https(20), capacity: capacity{Share: 20, Requests: 1000, Overload: true}, Rounds: 2, WarmUp: 4500 * ms, Time: 3 * time.Second},
 	}
 	for i := range all {
 		all[i].setCapacityDefaults()
