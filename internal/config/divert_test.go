@@ -87,7 +87,7 @@ func TestChecksOfDivert(t *testing.T) {
 		{"listen 80, server a 10.0.0.1:80, " + line + writer, "needs listen and http", true},
 		{"listen 80, http, route * o, " + other + "http, " + line + writer + "listen 81", "a service behind a route cannot divert", true},
 		{front + line + writer + "protocol udp, listen 53", "between services of TCP", true},
-		{front + "dummy, " + line + writer, "between services of TCP", true},
+		{"listen 80, http, dummy, " + line + writer, "between services of TCP", true},
 		{front + line + "service w", "service w has no servers", false},
 		{front + "divert method put w, " + writer, "clients send PUT", false},
 		{front + line + "divert method PUT o, " + other, "is set twice", false},
