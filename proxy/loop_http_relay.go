@@ -237,6 +237,10 @@ func (l *loop) parseRequests(c *conn, h *httpState, in []byte) []byte {
 		if !h.stays(c.frontend, c.server, l.stateTime) {
 			return false
 		}
+		if h.MayMistakeSwitch() {
+			h.former = c.server
+			return false
+		}
 		c.frontend.backend.NoteRequest(c.client, l.stateTime)
 		h.headDone(c.frontend)
 		if l.onRequest != nil {

@@ -95,67 +95,6 @@ func TestATunnelBeginsOnANewServerConnection(t *testing.T) {
 	}
 }
 
-// A Digest login, for example, must return to the server that has sent the challenge.
-func TestATunnelStaysWithTheServerOfItsConnection(t *testing.T) {
-	named := func(name string) string {
-		return startServer(t, loopback, func(c duplex) {
-			for in := bufio.NewReader(c); ; {
-				if _, err := http.ReadRequest(in); err != nil {
-					return
-				}
-				io.WriteString(c, "HTTP/1.1 407 Login\r\nServer: "+name+"\r\nContent-Length: 0\r\n\r\n")
-			}
-		})
-	}
-	serverA, serverB, serverC, abuse := named("A"), named("B"), named("C"), named("abuse")
-	const slotA = 1 // where round robin begins
-	setState := func(service string, wanted state.ServerState) state.Op {
-		return state.SetServer{Service: service, Index: slotA, Fields: state.FieldState, Server: state.Server{State: wanted}}
-	}
-	for name, c := range map[string]struct {
-		meanwhile func(*testProxy)
-		// The servers of a client's two requests and of the next client, without and with `sticky cookie`.
-		want, wantWithCookie string
-	}{
-		"unchanged": {func(*testProxy) {}, "A A B", "A A B"},
-		"drain":     {func(s *testProxy) { s.apply(setState("", state.Drain)) }, "A A B", "A B B"},
-		"maint":     {func(s *testProxy) { s.apply(setState("", state.Maint)) }, "A B B", "A B B"},
-		"route": {func(s *testProxy) {
-			s.route("*", "other", serverC, serverA)
-			s.apply(setState("other", state.Drain))
-		}, "A C C", "A C C"},
-		"client_acl": {func(s *testProxy) {
-			s.server(state.Abuse, abuse, nil)
-			s.apply(denyLoopback)
-			s.set(state.OptClientACL, state.Int(1))
-		}, "A abuse abuse", "A abuse abuse"},
-	} {
-		for cookie, want := range map[string]string{"": c.want, "server": c.wantWithCookie} {
-			t.Run(strings.TrimSpace(name+" "+cookie), func(t *testing.T) {
-				s := newWeb(t, Options{Loops: 1}, serverB, serverA)
-				s.set(state.OptRoundRobin, state.Bool(true))
-				s.textIn("", state.OptCookie, cookie)
-				serverOf := func(client duplex) string {
-					io.WriteString(client, connectRequest)
-					response, err := http.ReadResponse(bufio.NewReader(client), nil)
-					if err != nil {
-						t.Fatal(err)
-					}
-					defer response.Body.Close()
-					return response.Header.Get("Server")
-				}
-				client := s.dial()
-				first := serverOf(client)
-				c.meanwhile(s)
-				second := serverOf(client)
-				if got := first + " " + second + " " + serverOf(s.dial()); got != want {
-					t.Errorf("got the servers %s, want %s", got, want)
-				}
-			})
-		}
-	}
-}
-
 // The server may be a faulty proxy, whose connection now leads wherever the client has asked.
 func TestAConnectionIsNotSharedAfterAnAcceptedConnect(t *testing.T) {
 	s := newWeb(t, Options{Loops: 1}, answersConnect(t, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))

@@ -71,15 +71,17 @@ func (s *Service) MustLeave(v *Server, client netip.Addr, now state.Time) bool {
 	return cfg.isForbidden(v) || (cfg.Queue.Places > 0 && !cfg.Stubborn && s.AllFull(v, client, now))
 }
 
+// TakesBack reports whether v is a regular server of this service, and available to a client that
+// belongs to it.
+func (s *Service) TakesBack(v *Server, client netip.Addr, now state.Time) bool {
+	return s.CookieServer(v.index, client, now) == v
+}
+
 // SelectKept is Select for a request that needs a new connection, although its client has kept one to
 // the server in slot kept. That server is the first choice even without stickiness, since a login may be
-// under way there. The caller must have checked Admits.
-func (s *Service) SelectKept(client netip.Addr, port uint16, kept int, now state.Time) Selection {
-	client = inet.Canonical(client)
-	if !s.config.Load().takesBack(kept, client, now) {
-		return s.Select(client, port, now)
-	}
-	_, slot := s.affinity.Record(client, now)
+// under way there. The caller must have checked Admits and TakesBack.
+func (s *Service) SelectKept(client netip.Addr, kept int, now state.Time) Selection {
+	_, slot := s.affinity.Record(inet.Canonical(client), now)
 	return Selection{clientSlot: int32(slot), index: int16(kept), remembered: int16(kept), origin: byMemory}
 }
 

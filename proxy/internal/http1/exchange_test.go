@@ -40,7 +40,9 @@ func (d *driver) client(text string) {
 			d.in, d.unread = append(d.in, d.unread[:n]...), d.unread[n:]
 		}
 		first := !d.Begun()
-		out, n, more := d.FromClient(nil, d.in, func(head []byte) bool { return !bytes.Contains(head, []byte(" /other")) })
+		out, n, more := d.FromClient(nil, d.in, func(head []byte) bool {
+			return !bytes.Contains(head, []byte(" /other")) && !d.MayMistakeSwitch()
+		})
 		if first && d.Begun() && d.borrows {
 			out = d.Borrow(out)
 		}
