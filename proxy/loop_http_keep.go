@@ -19,6 +19,7 @@ func (l *loop) keepsAfterAnswer(c *conn, h *httpState) bool {
 // itself.
 func (l *loop) resumeAfterAnswer(c *conn, h *httpState) {
 	h.keptAfterAnswer, h.toSkip = false, uint32(h.RequestBodyLeft())
+	h.former = nil // only the answered request had a claim to that server
 	l.releaseServer(c, h, h.plan.cause)
 }
 

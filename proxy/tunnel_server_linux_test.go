@@ -131,3 +131,21 @@ func TestATunnelGetsNoServerOfAnEarlierClientOrRequest(t *testing.T) {
 		})
 	}
 }
+
+func TestARefusedTunnelLeavesItsServerToNoOtherRequest(t *testing.T) {
+	const upgrade = "GET /closed HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
+	steps := make(chan struct{})
+	s := newWeb(t, Options{Loops: 1}, challenger(t, "B", "Digest", steps), challenger(t, "A", "Digest", steps))
+	s.set(state.OptRoundRobin, state.Bool(true))
+	client := s.dialChallenged(t)
+	io.WriteString(client.out, requestFor("a/pause")+upgrade)
+	steps <- struct{}{}
+	s.askPasswords("", "/closed")
+	steps <- struct{}{}
+	first := client.serverAfter("")
+	refusal := client.serverAfter("")
+	next := client.serverAfter(requestFor("a/"))
+	if first != "A" || refusal != "" || next != "B" {
+		t.Errorf("got the servers %q, %q and %q, want A, none and B", first, refusal, next)
+	}
+}
