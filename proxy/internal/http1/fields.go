@@ -112,6 +112,11 @@ func sameCGIName(name []byte, other string) bool {
 	return true
 }
 
+// namesTunnel reports whether an Upgrade value names a protocol that may be relayed without parsing.
+func namesTunnel(protocols []byte) bool {
+	return len(protocols) > 0 && !offersHTTP(protocols)
+}
+
 // offersHTTP reports whether an Upgrade value offers a protocol that carries further HTTP requests,
 // whose heads would bypass this parser.
 func offersHTTP(protocols []byte) bool {
