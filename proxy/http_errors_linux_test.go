@@ -137,6 +137,21 @@ func TestTheCloseOfAKeptConnectionIsPassedOn(t *testing.T) {
 	}
 }
 
+// The empty line is held back like a pipelined request, and is consumed only after the close.
+func TestACloseThatWasPassedOnIsNotCountedAs502(t *testing.T) {
+	s := newCrashingWeb(t)
+	s.set(state.OptHTTPErrors, state.Bool(true))
+	s.set(state.OptHTTPReuse, state.Bool(true))
+	client := s.dial()
+	io.WriteString(client, "POST / HTTP/1.1\r\nContent-Length: 2\r\nX-Reply:\r\n\r\nab\r\n")
+	got := receivedUntilEnd(client)
+	client.Close()
+	eventually(t, "the end of the connection", func() bool { return s.Stats("").Used == 0 })
+	if counted := s.Stats("").HTTP.OwnResponses[502]; got != "" || counted != 0 {
+		t.Errorf("got %q and %d responses with status 502, want a close and none", got, counted)
+	}
+}
+
 func TestAServerThatClosesAfterItsClientCausesNo502(t *testing.T) {
 	s := newCrashingWeb(t)
 	s.set(state.OptHTTPErrors, state.Bool(true))
