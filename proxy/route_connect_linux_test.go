@@ -11,39 +11,56 @@ import (
 	"pen/state"
 )
 
-func TestConnectLeadsPastNoRouteThatRefuses(t *testing.T) {
-	const (
-		ofProxy = "HTTP/1.1 200 OK\r\n\r\n"
-		sized   = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
-		chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"
-		empty   = "HTTP/1.1 204 No Content\r\n\r\n"
-	)
-	byPath := []state.Op{state.SetRestriction{Service: "staff", Rule: state.Restriction{Path: "/secret"}}}
-	byList := []state.Op{denyLoopback, setIn("staff", state.OptClientACL, state.Int(1))}
-	byStatus := []state.Op{setIn("staff", state.OptRespond, state.Text("403"))}
+// The server answers as a forward proxy does, and then serves the next request, as Netty can.
+func TestConnectLeadsPastNoTargetThatRefuses(t *testing.T) {
+	path := state.SetRestriction{Service: "staff", Rule: state.Restriction{Path: "/secret"}}
+	useList := setIn("staff", state.OptClientACL, state.Int(1))
 	for name, c := range map[string]struct {
-		refusal  []state.Op
-		response string
+		ofTarget []state.Op
 		tunnel   bool
 	}{
-		"path":            {byPath, sized, false},
-		"client_acl":      {byList, sized, false},
-		"respond":         {byStatus, sized, false},
-		"maintenance":     {[]state.Op{setIn("staff", state.OptMaintenance, state.Text("on"))}, sized, false},
-		"chunked":         {byPath, chunked, false},
-		"no content":      {byPath, empty, false},
-		"a forward proxy": {byPath, ofProxy, true},
+		"no refusal":             {nil, true},
+		"path":                   {[]state.Op{path}, false},
+		"client_acl that denies": {[]state.Op{denyLoopback, useList}, false},
+		"client_acl that admits": {[]state.Op{useList}, true},
+		"respond 403":            {[]state.Op{setIn("staff", state.OptRespond, state.Text("403"))}, false},
+		"respond 404":            {[]state.Op{setIn("staff", state.OptRespond, state.Text("404"))}, false},
+		"respond 200":            {[]state.Op{setIn("staff", state.OptRespond, state.Text("200"))}, true},
+		"maintenance":            {[]state.Op{setIn("staff", state.OptMaintenance, state.Text("on"))}, true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			server := answersConnect(t, c.response)
-			s := newWeb(t, Options{}, server)
-			s.route("*/secret", "staff", server)
-			s.apply(c.refusal...)
-			got := sendAndReadAll(t, s, connectRequest+"GET /secret HTTP/1.1\r\nHost: a\r\n\r\n")
-			if !strings.HasPrefix(got, c.response) || strings.Contains(got, "served /secret") != c.tunnel {
-				t.Errorf("got %q, want a tunnel: %v", got, c.tunnel)
-			}
-		})
+		for _, way := range []string{"route", "divert"} {
+			t.Run(name+" by "+way, func(t *testing.T) {
+				server := answersConnect(t, "HTTP/1.1 200 OK\r\n\r\n")
+				s := newWeb(t, Options{}, server)
+				if way == "route" {
+					s.route("*/secret", "staff", server)
+				} else {
+					s.divert(ifCanary, "staff", server)
+				}
+				s.apply(c.ofTarget...)
+				got := sendAndReadAll(t, s, connectRequest+"GET /secret HTTP/1.1\r\nHost: a\r\nX-Canary: 1\r\n\r\n")
+				if strings.Contains(got, "served /secret") != c.tunnel || strings.HasPrefix(got, "HTTP/1.1 400 ") == c.tunnel {
+					t.Errorf("got %q, want a tunnel: %v", got, c.tunnel)
+				}
+			})
+		}
+	}
+}
+
+func TestAFramedResponseToConnectLeadsPastNoRoute(t *testing.T) {
+	for _, response := range []string{
+		"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n",
+		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+		"HTTP/1.1 204 No Content\r\n\r\n",
+	} {
+		server := answersConnect(t, response)
+		s := newWeb(t, Options{}, server)
+		s.route("*/secret", "staff", server)
+		s.apply(setIn("staff", state.OptMaintenance, state.Text("on")))
+		got := sendAndReadAll(t, s, connectRequest+"GET /secret HTTP/1.1\r\nHost: a\r\n\r\n")
+		if !strings.HasPrefix(got, response+"HTTP/1.1 503 ") {
+			t.Errorf("got %q, want %q and then status 503", got, response)
+		}
 	}
 }
 
@@ -99,7 +116,7 @@ func TestATunnelBeginsOnANewServerConnection(t *testing.T) {
 func TestAConnectionIsNotSharedAfterAnAcceptedConnect(t *testing.T) {
 	s := newWeb(t, Options{Loops: 1}, answersConnect(t, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
 	s.route("*/secret", "closed")
-	s.apply(setIn("closed", state.OptRespond, state.Text("403")), setIn("", state.OptHTTPReuse, state.Bool(true)))
+	s.apply(setIn("closed", state.OptRespond, state.Text("200")), setIn("", state.OptHTTPReuse, state.Bool(true)))
 	first := s.dial()
 	io.WriteString(first, connectRequest)
 	headStatus(t, bufio.NewReader(first), http.MethodConnect)
