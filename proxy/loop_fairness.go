@@ -11,6 +11,10 @@ const (
 	// the budget of the turn is.
 	turnBudget = 512 << 10
 
+	// roundBudget is how many bytes the stretches of all waiting transfers may add up to. A response that
+	// is a little larger than a buffer waits for one such round.
+	roundBudget = 8 * turnBudget
+
 	// stepsPerBuffer is how many events and reads of small messages take about as long as one buffer of a
 	// bulk transfer.
 	stepsPerBuffer = 16
@@ -46,6 +50,11 @@ func (f *fairness) noteRead(n int) {
 }
 
 func (f *fairness) isUsedUp() bool { return f.left <= 0 }
+
+// isStretchOver reports whether the first transfer in line has to let the next one go on.
+func (f *fairness) isStretchOver() bool {
+	return f.stretch >= turnBudget || f.stretch*f.due >= roundBudget
+}
 
 // hasWaiting reports whether a connection waits for a turn that no event will announce.
 func (f *fairness) hasWaiting() bool { return len(f.ready) > 0 || len(f.transfers) > 0 }
@@ -113,15 +122,15 @@ func (l *loop) resumeTransfers() {
 }
 
 // resumeTransfer continues the transfer that is first in line, and reports whether it stays there. It
-// does if the turn has ended before it has moved turnBudget: shorter stretches cost CPU time, since each
-// change of the connection finds the caches cold.
+// does if the turn has ended before its stretch: shorter stretches cost CPU time, since each change of
+// the connection finds the caches cold.
 func (l *loop) resumeTransfer(ref connRef) (staysFirst bool) {
 	f := &l.fairness
 	left, waiting := f.left, len(f.transfers)
 	l.resume(ref)
 	f.stretch += left - f.left
 	last := len(f.transfers) - 1
-	if rejoined := last >= waiting && f.transfers[last] == ref; rejoined && f.isUsedUp() && f.stretch < turnBudget {
+	if rejoined := last >= waiting && f.transfers[last] == ref; rejoined && f.isUsedUp() && !f.isStretchOver() {
 		f.transfers = f.transfers[:last]
 		return true
 	}

@@ -480,11 +480,14 @@ func TestATransferStaysFirstInLineForOneStretch(t *testing.T) {
 	for _, test := range []struct {
 		name        string
 		moved, sent int
+		waiting     int
 		want        bool
 	}{
 		{name: "at its start", sent: bufferSize, want: true},
 		{name: "at its end", moved: turnBudget - bufferSize, sent: bufferSize},
 		{name: "without further data", sent: 100},
+		{name: "near its end, in a line of 8", moved: turnBudget - 2*bufferSize, sent: bufferSize, waiting: 8, want: true},
+		{name: "early, in a line of 40", moved: bufferSize, sent: bufferSize, waiting: 40},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			d := newQueuedDownload(t)
@@ -496,7 +499,9 @@ func TestATransferStaysFirstInLineForOneStretch(t *testing.T) {
 				f.transfers = []connRef{{c.index, c.half[clientSide].gen}}
 				f.left = 1
 				f.stretch = test.moved
+				f.due = test.waiting
 				got := l.resumeTransfer(f.transfers[0])
+				f.due = 0
 				if got != test.want || (got && len(f.transfers) != 1) || got != (f.stretch > 0) {
 					t.Errorf("got first in line: %t, with %d entries after %d bytes; want %t", got, len(f.transfers), f.stretch, test.want)
 				}
