@@ -66,7 +66,7 @@ func (c Condition) Key() string {
 	if c.Methods == "" {
 		return lowerASCII(c.String())
 	}
-	methods := strings.Fields(c.Methods)
+	methods := c.upperMethods()
 	slices.Sort(methods)
 	return "method " + strings.Join(slices.Compact(methods), " ")
 }
@@ -76,9 +76,11 @@ func (c Condition) Covers(other Condition) bool {
 	if c.Methods == "" {
 		return strings.EqualFold(c.Header, other.Header) && strings.Contains(lowerASCII(other.Text), lowerASCII(c.Text))
 	}
-	isMissing := func(method string) bool { return !slices.Contains(strings.Fields(c.Methods), method) }
-	return other.Methods != "" && !slices.ContainsFunc(strings.Fields(other.Methods), isMissing)
+	isMissing := func(method string) bool { return !slices.Contains(c.upperMethods(), method) }
+	return other.Methods != "" && !slices.ContainsFunc(other.upperMethods(), isMissing)
 }
+
+func (c Condition) upperMethods() []string { return strings.Fields(strings.ToUpper(c.Methods)) }
 
 func lowerASCII(s string) string {
 	b := []byte(s)

@@ -25,7 +25,7 @@ func TestADivertLineIsIdentifiedByItsCondition(t *testing.T) {
 	}{
 		{Condition{Methods: "PUT POST"}, Condition{Methods: "POST PUT POST"}, true},
 		{Condition{Methods: "PUT POST"}, Condition{Methods: "PUT"}, false},
-		{Condition{Methods: "PUT"}, Condition{Methods: "put"}, false},
+		{Condition{Methods: "PUT"}, Condition{Methods: "put"}, true},
 		{Condition{Header: "Az", Text: "JSON"}, Condition{Header: "aZ", Text: "json"}, true},
 		{Condition{Header: "A", Text: "É"}, Condition{Header: "A", Text: "é"}, false},
 		{Condition{Header: "A", Text: "json"}, Condition{Header: "A"}, false},

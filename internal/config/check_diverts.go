@@ -2,7 +2,6 @@ package config
 
 import (
 	"slices"
-	"strings"
 
 	"pen/state"
 )
@@ -33,17 +32,13 @@ func (c *checks) diverts(s *state.Service) {
 	}
 }
 
-// divertCondition refuses a header whose value an operator would take for that of a gateway, and warns
-// of a method that clients do not send.
+// divertCondition refuses a header whose value an operator would take for that of a gateway.
 func (c *checks) divertCondition(at position, condition state.Condition, from, to *state.Service) {
 	for _, r := range slices.Concat(from.Restrictions, to.Restrictions) {
 		if slices.ContainsFunc(r.Reserved(), condition.IsAbout) {
 			c.errorf(at, "%s: auth forward reserves %s, and divert would see only what the client has sent: test another header", at.word, condition.Header)
 			return
 		}
-	}
-	if upper := strings.ToUpper(condition.Methods); upper != condition.Methods {
-		c.warnf(at, "%s: methods are compared exactly, and clients send %s", at.word, upper)
 	}
 }
 

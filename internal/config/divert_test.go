@@ -89,7 +89,7 @@ func TestChecksOfDivert(t *testing.T) {
 		{front + line + writer + "protocol udp, listen 53", "between services of TCP", true},
 		{"listen 80, http, dummy, " + line + writer, "between services of TCP", true},
 		{front + line + "service w", "service w has no servers", false},
-		{front + "divert method put w, " + writer, "clients send PUT", false},
+		{front + "divert method put POST w, divert method PUT w, " + writer, "can never match", false},
 		{front + line + "divert method PUT o, " + other, "is set twice", false},
 		{"listen 80, http, route */o o, " + line + writer + other, "has no effect without servers", false},
 		{front + "respond 404, " + line + writer, "answers every request itself", false},

@@ -54,11 +54,12 @@ func (t *Table) First(head []byte) int {
 	return first
 }
 
-// firstByMethod returns the first line that lists the request's method, or else t.lines.
+// firstByMethod returns the first line that lists the request's method, or else t.lines. Letter case is
+// ignored, since Flask and Django execute `delete` as DELETE.
 func (t *Table) firstByMethod(head []byte) int {
 	method, _, _ := bytes.Cut(head, []byte(" "))
 	for _, test := range t.methods {
-		if slices.ContainsFunc(test.methods, func(listed string) bool { return listed == string(method) }) {
+		if slices.ContainsFunc(test.methods, func(listed string) bool { return http1.EqualFold(method, listed) }) {
 			return test.line
 		}
 	}

@@ -25,7 +25,7 @@ var requests = map[string]int{
 	"PUT / HTTP/1.1":                     1,
 	"POST / HTTP/1.1":                    1,
 	"DELETE / HTTP/1.1":                  3,
-	"post / HTTP/1.1":                    None,
+	"post / HTTP/1.1":                    1,
 	"PUTS / HTTP/1.1":                    None,
 	"GET /PUT HTTP/1.1":                  None,
 	"GET / HTTP/1.1|x-canary:":           0,
@@ -65,7 +65,7 @@ func TestABodyHasNoHeaders(t *testing.T) {
 // meets is the manual's rule, applied to a request as net/http reads it.
 func meets(r *http.Request, c state.Condition) bool {
 	if c.Methods != "" {
-		return slices.Contains(strings.Fields(c.Methods), r.Method)
+		return slices.Contains(strings.Fields(c.Methods), strings.ToUpper(r.Method))
 	}
 	lower := func(c rune) rune {
 		if 'A' <= c && c <= 'Z' {
