@@ -23,8 +23,9 @@ const (
 // fairness keeps a loop's turns short, however many bulk transfers it has. Each turn has one budget. It
 // goes to the transfers that wait in line, or to the turn's events if none waits.
 //
-// A connection that is queued is relayed only from its line, not at its events. So whoever sets
-// conn.queued must add an entry, and whoever makes that entry useless must clear conn.queued.
+// A connection that is queued is relayed from its line, and at its events only if it hasReadAhead. So
+// whoever sets conn.queued must add an entry, and whoever makes that entry useless must clear
+// conn.queued.
 type fairness struct {
 	left  int // bytes that remain of the turn's budget
 	steps int // events and reads of this turn
@@ -80,7 +81,7 @@ func (c *conn) joinLine(line *[]connRef) {
 // relayOrQueue relays c after an event, unless it is a bulk transfer that has to wait for its turn.
 func (l *loop) relayOrQueue(c *conn) {
 	isBulk := c.half[clientSide].hasBacklog() || c.half[serverSide].hasBacklog()
-	if !c.queued && (!isBulk || !l.fairness.isUsedUp()) {
+	if (!c.queued && (!isBulk || !l.fairness.isUsedUp())) || l.hasReadAhead(c) {
 		l.relay(c)
 		return
 	}
@@ -92,6 +93,24 @@ func (l *loop) relayOrQueue(c *conn) {
 		}
 	}
 	l.queueTransfer(c)
+}
+
+// hasReadAhead reports whether c is an HTTP/2 stream with a body in pen's memory. Its frames are read
+// whether or not it is its turn, so a wait in line would fill the stream's whole window.
+func (l *loop) hasReadAhead(c *conn) bool {
+	if !c.half[clientSide].is(isStream) {
+		return false
+	}
+	h := l.http.at(c.index)
+	return h.stream.HasUnreadBody() || (h.server != nil && h.server.http2 != nil && h.server.http2.HasUnreadBody())
+}
+
+// budgetOf returns how many bytes each direction of the HTTP connection c may relay now.
+func (l *loop) budgetOf(c *conn) int {
+	if l.hasReadAhead(c) {
+		return turnBudget
+	}
+	return l.fairness.budget()
 }
 
 // hasBacklog reports whether data from h waits for its reader, and more may follow at once.

@@ -20,7 +20,7 @@ func (l *loop) relayHTTP(c *conn) {
 	}
 	h := l.http.at(c.index)
 	clientHalf, serverHalf := &c.half[clientSide], &c.half[serverSide]
-	budget := l.fairness.budget()
+	budget := l.budgetOf(c)
 	more := l.pumpRequests(c, h, budget)
 	if h.stream == nil && clientHalf.is(peerEnded|readEnded) {
 		h.clientEnded()
