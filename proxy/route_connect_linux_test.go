@@ -47,6 +47,18 @@ func TestConnectLeadsPastNoTargetThatRefuses(t *testing.T) {
 	}
 }
 
+func TestConnectLeadsPastNoRefusalOfTheListener(t *testing.T) {
+	for status, want := range map[string]string{"403": "HTTP/1.1 400 ", "200": "HTTP/1.1 200 OK\r\n\r\n"} {
+		server := answersConnect(t, "HTTP/1.1 200 OK\r\n\r\n")
+		s := newWeb(t, Options{}, server)
+		s.route("a", "public", server)
+		s.set(state.OptRespond, state.Text(status))
+		if got := sendAndReadAll(t, s, connectRequest+requestFor("inner/")); !strings.HasPrefix(got, want) {
+			t.Errorf("respond %s: got %q, want %q first", status, got, want)
+		}
+	}
+}
+
 func TestAFramedResponseToConnectLeadsPastNoRoute(t *testing.T) {
 	for _, response := range []string{
 		"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n",

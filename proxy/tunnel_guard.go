@@ -7,14 +7,16 @@ import (
 	"net/netip"
 )
 
-var errGuardedTargets = errors.New("CONNECT is refused, since a tunnel would bypass the access control of another service on this listener")
+var errGuardedTargets = errors.New("CONNECT is refused, since a tunnel would bypass the access control of this listener or its targets")
 
-// forbidsTunnel reports whether a request at entry f is a CONNECT from a client that one of f's targets
-// might refuse. Some web servers answer CONNECT exactly as a forward proxy does, and would then serve
-// that target's requests in the tunnel.
+// forbidsTunnel reports whether a request at entry f is a CONNECT from a client whose other requests
+// might be refused. Some web servers answer CONNECT exactly as a forward proxy does, and would then
+// serve those requests in the tunnel. f's own `path`, `auth` and client_acl judge the CONNECT itself.
 func (f *frontend) forbidsTunnel(client netip.Addr, head []byte) bool {
-	return bytes.HasPrefix(head, []byte(http.MethodConnect+" ")) &&
-		f.hasTarget(func(to *frontend) bool { return to.mayRefuse(client) })
+	if !bytes.HasPrefix(head, []byte(http.MethodConnect+" ")) {
+		return false
+	}
+	return f.respondsWithRefusal() || f.hasTarget(func(to *frontend) bool { return to.mayRefuse(client) })
 }
 
 // mayRefuse reports whether f denies the client some or all of its requests. Maintenance does not count:
@@ -22,5 +24,7 @@ func (f *frontend) forbidsTunnel(client netip.Addr, head []byte) bool {
 func (f *frontend) mayRefuse(client netip.Addr) bool {
 	return len(f.restrictions()) > 0 ||
 		!f.backend.Permits(f.backend.Spec().ClientACL, client) ||
-		f.settings.Load().HTTP.Respond/100 == 4
+		f.respondsWithRefusal()
 }
+
+func (f *frontend) respondsWithRefusal() bool { return f.settings.Load().HTTP.Respond/100 == 4 }

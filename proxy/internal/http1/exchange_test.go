@@ -132,6 +132,7 @@ var conversations = map[string]struct {
 	"101 without offer": {false, []string{aGet, "Relay 1 repeat", switched, "Relay 1", badLine, "Disconnect 1"}},
 	"101 without name":  {false, []string{upgrade, "Wait 1 repeat", "HTTP/1.1 101 \r\n\r\n", "Relay 1", badLine, "Disconnect 1"}},
 	"101 to nothing":    {false, []string{upgrade, "Wait 1 repeat", "HTTP/1.1 101 \r\nUpgrade: \r\n\r\n", "Relay 1", badLine, "Disconnect 1"}},
+	"101 to a comma":    {false, []string{upgrade, "Wait 1 repeat", "HTTP/1.1 101 \r\nUpgrade: ,\r\n\r\n", "Relay 1"}},
 	"empty Upgrade":     {false, []string{aGet, "Relay 1 repeat", answer, "Relay 1 reusable", getLine + "Upgrade: \r\n\r\n", "Relay 2"}},
 	"101 to HTTP/2":     {false, []string{upgrade, "Wait 1 repeat", "HTTP/1.1 101 \r\nUpgrade: h2c\r\n\r\n", "Relay 1"}},
 	"tunnel":            {false, []string{connect + aGet, "Wait 1", okLine + "\r\n", "Tunnel 1"}},

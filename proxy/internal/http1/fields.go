@@ -114,7 +114,7 @@ func sameCGIName(name []byte, other string) bool {
 
 // namesTunnel reports whether an Upgrade value names a protocol that may be relayed without parsing.
 func namesTunnel(protocols []byte) bool {
-	return len(protocols) > 0 && !offersHTTP(protocols)
+	return len(bytes.Trim(protocols, ", \t")) > 0 && !offersHTTP(protocols)
 }
 
 // offersHTTP reports whether an Upgrade value offers a protocol that carries further HTTP requests,
