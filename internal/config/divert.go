@@ -73,7 +73,7 @@ func divertLines(s *state.Service) (all []string) {
 
 // withOwnServers is the need of `divert`, which takes only requests for the service's own servers.
 func withOwnServers(s *setting) string {
-	if s.Serverless() {
+	if s.Serverless() && s.Emergency == nil {
 		return "has no effect without servers, since it takes only the requests for them"
 	}
 	if s.HTTP.AnswersAll() {

@@ -92,6 +92,7 @@ func TestChecksOfDivert(t *testing.T) {
 		{front + "divert method put POST w, divert method PUT w, " + writer, "can never match", false},
 		{front + line + "divert method PUT o, " + other, "is set twice", false},
 		{"listen 80, http, route */o o, " + line + writer + other, "has no effect without servers", false},
+		{"listen 80, http, route */o o, emergency 10.0.0.9:80, " + line + writer + other, "", false},
 		{front + "respond 404, " + line + writer, "answers every request itself", false},
 		{front + "client_conn_max 9, " + line + writer, "client_conn_max has no effect on routed clients: it belongs in service w", false},
 		{front + line + writer + "service e, listen 81, http, route * default", "no effect on the requests that service e sends here", false},
