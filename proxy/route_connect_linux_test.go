@@ -59,6 +59,28 @@ func TestConnectLeadsPastNoRefusalOfTheListener(t *testing.T) {
 	}
 }
 
+func TestAClientThatIsBoundToOneOfSeveralNamesGetsNoTunnel(t *testing.T) {
+	for _, c := range []struct{ isBound, hasRoute, want bool }{{true, true, true}, {true, false, false}, {false, true, false}} {
+		s := newKeptRig(t, false)
+		s.verifyClients()
+		s.apply(s.service("b", "", "B")...)
+		if c.isBound {
+			s.apply(setIn("a", state.OptTLSSNIPath, state.Text(t.TempDir())))
+		}
+		if c.hasRoute {
+			s.apply(state.SetRoute{Service: "a", Pattern: "routed.test", To: "b"})
+		}
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodConnect, "http://a.test:80", nil)
+		must(t, err)
+		response, err := s.newClient(false).transport.RoundTrip(request)
+		must(t, err)
+		response.Body.Close()
+		if got := response.StatusCode == http.StatusBadRequest; got != c.want {
+			t.Errorf("%+v: got status %d", c, response.StatusCode)
+		}
+	}
+}
+
 func TestAFramedResponseToConnectLeadsPastNoRoute(t *testing.T) {
 	for _, response := range []string{
 		"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n",

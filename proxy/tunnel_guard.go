@@ -12,11 +12,14 @@ var errGuardedTargets = errors.New("CONNECT is refused, since a tunnel would byp
 // forbidsTunnel reports whether a request at entry f is a CONNECT from a client whose other requests
 // might be refused. Some web servers answer CONNECT exactly as a forward proxy does, and would then
 // serve those requests in the tunnel. f's own `path`, `auth` and client_acl judge the CONNECT itself.
-func (f *frontend) forbidsTunnel(client netip.Addr, head []byte) bool {
+func (f *frontend) forbidsTunnel(from requester, head []byte) bool {
 	if !bytes.HasPrefix(head, []byte(http.MethodConnect+" ")) {
 		return false
 	}
-	return f.respondsWithRefusal() || f.hasTarget(func(to *frontend) bool { return to.mayRefuse(client) })
+	isBoundToOneRoute := from.boundTo != nil && f.router.Load() != nil
+	return isBoundToOneRoute ||
+		f.respondsWithRefusal() ||
+		f.hasTarget(func(to *frontend) bool { return to.mayRefuse(from.addr) })
 }
 
 // mayRefuse reports whether f denies the client some or all of its requests. Maintenance does not count:
