@@ -54,6 +54,8 @@ type loop struct {
 	buffers          bufferUse
 	fairness         fairness
 	withholding      withholding
+	ready            []connRef // connections that get another turn without an event, see queueTurn
+	readyNext        []connRef // a spare slice that is swapped with ready
 	acceptQueue      []*listener
 	acceptSpare      []*listener
 	backoffs         []acceptBackoff
@@ -181,7 +183,7 @@ func (l *loop) runOnce() error {
 		return fmt.Errorf("wait for events: %w", err)
 	}
 	l.updateClock()
-	l.fairness.beginTurn(n)
+	l.fairness.nextTurn()
 	for i := range l.events[:n] {
 		l.dispatch(l.events[i].Token(), l.events[i].Events())
 		l.measureAfterReading()
@@ -205,9 +207,6 @@ func (l *loop) runOnce() error {
 	}
 	if len(l.dirty) > 0 {
 		l.serveSessions()
-	}
-	if l.fairness.due > 0 { // after all small messages of this turn, which would otherwise wait for them
-		l.resumeTransfers()
 	}
 	if !l.idleServers.isEmpty() {
 		l.sweepIdleServers()
@@ -233,7 +232,7 @@ func (l *loop) updateClock() {
 
 // waitTimeout returns how long the loop may wait for events; negative: indefinitely.
 func (l *loop) waitTimeout() time.Duration {
-	if l.fairness.hasWaiting() || len(l.acceptQueue) > 0 || len(l.dirty) > 0 {
+	if len(l.ready) > 0 || len(l.acceptQueue) > 0 || len(l.dirty) > 0 {
 		return 0
 	}
 	wait := time.Duration(-1)
@@ -290,5 +289,19 @@ func (l *loop) dispatch(token sock.Token, events sock.Events) {
 		c.phase != phaseFree &&
 		c.half[side].gen == uint32(token.ID) {
 		l.handleEvent(c, side, events)
+	}
+}
+
+// resumeReady continues the connections that queueTurn has scheduled, such as those that have relayed
+// their share of bytes for one turn.
+func (l *loop) resumeReady() {
+	ready := l.ready
+	l.ready, l.readyNext = l.readyNext[:0], ready
+	for _, t := range ready {
+		if c := l.conns.at(t.index); c.queued && c.half[clientSide].gen == t.gen {
+			c.queued = false
+			l.relay(c)
+			l.measureAfterReading()
+		}
 	}
 }

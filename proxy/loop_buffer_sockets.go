@@ -46,7 +46,6 @@ func (l *loop) beforeRead(h *half) {
 // afterRead notes that n bytes were read, which h.read does not include yet.
 func (l *loop) afterRead(h *half, n int) {
 	l.buffers.read += int64(n)
-	l.fairness.noteRead(n)
 	step := uint64(smallBuffer)
 	// A new socket is checked more often, since a receive buffer grows fastest at first.
 	if !h.is(receiveFrozen) && (l.buffers.crowded || h.read < smallBuffer) {

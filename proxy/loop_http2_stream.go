@@ -183,7 +183,7 @@ func (l *loop) endStreamTurn(c *conn, h *httpState, more bool) {
 		}
 		l.close(c)
 	case more:
-		l.queueTransfer(c)
+		l.queueTurn(c)
 	}
 }
 

@@ -43,7 +43,7 @@ func (l *loop) discardRequests(c *conn) {
 	if h.discardEnd == 0 {
 		h.discardEnd = l.tick + ticks(l.engine.discardTime)
 	}
-	for left := l.fairness.budget(); left > 0; {
+	for left := turnBudget; left > 0; {
 		n, err := sock.Recv(clientHalf.fd, l.buf)
 		if n < 0 && err == syscall.EAGAIN {
 			return
@@ -57,8 +57,7 @@ func (l *loop) discardRequests(c *conn) {
 			h.discarded = 0
 			c.lastActive = l.tick
 		}
-		l.fairness.noteRead(n)
 		left -= n
 	}
-	l.queueTransfer(c)
+	l.queueTurn(c)
 }

@@ -20,15 +20,14 @@ func (l *loop) relayHTTP(c *conn) {
 	}
 	h := l.http.at(c.index)
 	clientHalf, serverHalf := &c.half[clientSide], &c.half[serverSide]
-	budget := l.budgetOf(c)
-	more := l.pumpRequests(c, h, budget)
+	more := l.pumpRequests(c, h)
 	if h.stream == nil && clientHalf.is(peerEnded|readEnded) {
 		h.clientEnded()
 	}
 	waits := h.Step() != http1.Relay
-	unread := l.pumpResponses(c, h, budget)
+	unread := l.pumpResponses(c, h)
 	if unread && h.ServerIdle() { // a server connection can be reused only if a read has found it empty
-		unread = l.pumpResponses(c, h, budget)
+		unread = l.pumpResponses(c, h)
 	}
 	more = more || unread
 	switch {
@@ -50,7 +49,7 @@ func (l *loop) relayHTTP(c *conn) {
 		}
 	}
 	if (waits && h.Step() == http1.Relay) || clientHalf.flags&(writeFailed|readable) == writeFailed|readable {
-		more = l.pumpRequests(c, h, budget) || more
+		more = l.pumpRequests(c, h) || more
 	}
 	l.timeResponse(c, h)
 	switch step := h.Step(); {
@@ -64,7 +63,7 @@ func (l *loop) relayHTTP(c *conn) {
 		l.relay(c)
 	case step == http1.Refuse && c.phase == phaseOpen:
 		if more {
-			l.queueTransfer(c)
+			l.queueTurn(c)
 		}
 		l.rejectRequest(c, h)
 	case h.stream != nil:
@@ -95,13 +94,13 @@ func (l *loop) startTunnel(c *conn, h *httpState) {
 }
 
 // pumpRequests parses the client's requests and forwards them to the server. It reports whether it
-// stopped because its budget was used up.
-func (l *loop) pumpRequests(c *conn, h *httpState, budget int) (more bool) {
+// stopped because the turn's byte budget was used up.
+func (l *loop) pumpRequests(c *conn, h *httpState) (more bool) {
 	src, dst := &c.half[clientSide], &c.half[serverSide]
 	if src.pending != nil && !l.flush(c, src, dst) {
 		return false
 	}
-	for left := budget; dst.flags&(writable|writeFailed) == writable && h.Step() == http1.Relay; {
+	for left := l.fairness.budget(); dst.flags&(writable|writeFailed) == writable && h.Step() == http1.Relay; {
 		if left <= 0 {
 			return true
 		}
@@ -151,13 +150,13 @@ func (l *loop) checkClientLeft(c *conn, h *httpState) {
 }
 
 // pumpResponses parses the server's responses and forwards them to the client. It reports whether it
-// stopped because its budget was used up.
-func (l *loop) pumpResponses(c *conn, h *httpState, budget int) (more bool) {
+// stopped because the turn's byte budget was used up.
+func (l *loop) pumpResponses(c *conn, h *httpState) (more bool) {
 	src, dst := &c.half[serverSide], &c.half[clientSide]
 	if src.pending != nil && !l.flush(c, src, dst) {
 		return false
 	}
-	for left := budget; src.flags&(readable|readEnded) == readable && dst.flags&(writable|writeFailed) == writable; {
+	for left := l.fairness.budget(); src.flags&(readable|readEnded) == readable && dst.flags&(writable|writeFailed) == writable; {
 		if left <= 0 {
 			return true
 		}

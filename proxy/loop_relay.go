@@ -19,7 +19,7 @@ func (l *loop) onRelayEvent(c *conn, side int, events sock.Events) {
 		// The client's half-close starts a timer, in case the server stays silent; see onSilence.
 		l.resetTimer(c)
 	}
-	l.relayOrQueue(c)
+	l.relay(c)
 }
 
 // peerGone handles an error or hang-up on a side that has already sent EOF: it can no longer be written
@@ -41,11 +41,10 @@ func (l *loop) relay(c *conn) {
 		l.serveIdler(c)
 		return
 	}
-	budget := l.fairness.budget()
-	more := l.pump(c, clientSide, budget)
-	more = l.pump(c, serverSide, budget) || more
+	more := l.pump(c, clientSide)
+	more = l.pump(c, serverSide) || more
 	if c.half[clientSide].flags&(writeFailed|readable) == writeFailed|readable {
-		more = l.pump(c, clientSide, budget) || more // read the remaining input of a client that cannot be written to
+		more = l.pump(c, clientSide) || more // read the remaining input of a client that cannot be written to
 	}
 	if c.half[clientSide].is(countsBytes) {
 		l.checkBytes(c)
@@ -56,10 +55,18 @@ func (l *loop) relay(c *conn) {
 // endTurn schedules another turn if c has more to do, and handles EOF and errors.
 func (l *loop) endTurn(c *conn, more bool) {
 	if more {
-		l.queueTransfer(c)
+		l.queueTurn(c)
 	}
 	if (c.half[clientSide].flags|c.half[serverSide].flags)&(readEnded|readFailed|writeFailed) != 0 {
 		l.finishOrHalfClose(c)
+	}
+}
+
+// queueTurn schedules c to continue after the other connections.
+func (l *loop) queueTurn(c *conn) {
+	if !c.queued {
+		c.queued = true
+		l.ready = append(l.ready, connRef{c.index, c.half[clientSide].gen})
 	}
 }
 
@@ -68,12 +75,12 @@ func (l *loop) endTurn(c *conn, more bool) {
 //
 // It reads only while the destination is writable, and buffers only the rest of the last write. So
 // a slow reader slows its sender down, and costs one buffer.
-func (l *loop) pump(c *conn, side, budget int) bool {
+func (l *loop) pump(c *conn, side int) bool {
 	src, dst := &c.half[side], &c.half[1-side]
 	if src.pending != nil && !l.flush(c, src, dst) {
 		return false
 	}
-	for left := budget; src.flags&(readable|readEnded) == readable && dst.flags&(writable|writeFailed) == writable; {
+	for left := l.fairness.budget(); src.flags&(readable|readEnded) == readable && dst.flags&(writable|writeFailed) == writable; {
 		if left <= 0 {
 			return true
 		}
@@ -112,6 +119,7 @@ func (l *loop) readOnce(c *conn, src, dst *half, buf []byte) []byte {
 	if l.dump != DumpOff {
 		l.dumpData(c, c.sideOf(src), buf[:n])
 	}
+	l.fairness.noteRead(n)
 	src.read += uint64(n)
 	src.flags |= spoke
 	if dst == &c.half[clientSide] {

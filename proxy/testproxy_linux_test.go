@@ -153,7 +153,7 @@ func (s *testProxy) start() {
 	go func() { done <- s.Run(ctx) }()
 	s.stop = sync.OnceValue(func() error { cancel(); return <-done })
 	s.t.Cleanup(func() {
-		s.checkLines()
+		s.checkQueued()
 		if err := s.stop(); err != nil {
 			s.t.Errorf("Run = %v, want nil", err)
 		}

@@ -12,7 +12,7 @@ import (
 	"pen/test/rig"
 )
 
-// Bulk transfers use up the budget of a loop's turns, so that they and the larger calls wait in line. A
+// Bulk transfers use up their budgets, and so are queued for another turn of their loop. A
 // connection that never gets its turn shows as a transfer or a call that hangs.
 const (
 	bulkPerRound = 4

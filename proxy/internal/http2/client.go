@@ -72,6 +72,3 @@ func (c *Client) ResetCode() (Code, bool) { return c.stream.code, c.stream.err !
 // TrimBuffers calls Stream.TrimBuffers for the current response, and returns its result plus the
 // connection's Buffered bytes.
 func (c *Client) TrimBuffers() (bytes int) { return c.stream.TrimBuffers() + c.Buffered() }
-
-// HasUnreadBody reports whether DATA of the response has been received that Read has yet to return.
-func (c *Client) HasUnreadBody() bool { return c.stream.HasUnreadBody() }

@@ -77,9 +77,6 @@ func (s *Stream) TrimBuffers() (bytes int) {
 	return bytes + len(s.in.text) + len(s.in.body.buf) + len(s.in.trailer)
 }
 
-// HasUnreadBody reports whether DATA has been received that Read has yet to return.
-func (s *Stream) HasUnreadBody() bool { return s.in.body.used > 0 }
-
 // Refuse resets the stream, and promises the client that its request was not processed.
 func (s *Stream) Refuse() { s.Reset(codeRefused) }
 
