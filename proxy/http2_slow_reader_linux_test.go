@@ -46,3 +46,26 @@ func TestHTTP2SlowReaderIsIdleOnlyWhenItStops(t *testing.T) {
 		t.Errorf("got %d connections counted as cut off, want 1", got)
 	}
 }
+
+// A steady reader leaves the same number of unacknowledged bytes after each refill of its socket.
+func TestProgressIsNotComparedAcrossAWrite(t *testing.T) {
+	needNativeSockets(t)
+	s := newTestProxy(t, Options{}, startServer(t, loopback, echo))
+	client := s.dial()
+	exchange(t, client, "open")
+	for _, isSpliced := range []bool{false, true} {
+		s.eachConn(func(_ *loop, c *conn) {
+			c.half[clientSide].pendingAtCount = 1000
+			if isSpliced {
+				c.half[clientSide].flags |= useSplice
+				c.half[serverSide].flags |= useSplice
+			}
+		})
+		exchange(t, client, "data")
+		s.eachConn(func(_ *loop, c *conn) {
+			if got := c.half[clientSide].pendingAtCount; got != 0 {
+				t.Errorf("spliced %t: got %d bytes to compare with, want 0", isSpliced, got)
+			}
+		})
+	}
+}

@@ -114,6 +114,10 @@ func (l *loop) hasProgress(c *conn) bool {
 	return true
 }
 
+// forgetUnacked is called for a write to one of c's sockets. That refills what a slow reader has taken,
+// so hasProgress could find the same number again, and take a steady reader for a stopped one.
+func (c *conn) forgetUnacked() { c.half[clientSide].pendingAtCount = 0 }
+
 // setCause records why c is about to be closed, where its state does not show it.
 func (l *loop) setCause(c *conn, why Cause) {
 	if a := l.accessInfos.at(c.index); a != nil {

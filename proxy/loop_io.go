@@ -47,6 +47,7 @@ func (l *loop) send(c *conn, h *half, b []byte) (int, sock.Errno) {
 		return -1, syscall.EAGAIN
 	}
 	l.beforeWrite(c, h)
+	c.forgetUnacked()
 	switch {
 	case h.is(isStream):
 		return l.sendStream(l.http.at(c.index), b)

@@ -270,6 +270,7 @@ func (l *loop) splice(c *conn, src, dst *half, limit int) int {
 	}
 	l.afterRead(src, n)
 	l.beforeWrite(c, dst)
+	c.forgetUnacked()
 	src.read += uint64(n)
 	if dst == &c.half[clientSide] {
 		l.onServerRead(c)
