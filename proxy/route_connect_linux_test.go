@@ -59,6 +59,16 @@ func TestConnectLeadsPastNoRefusalOfTheListener(t *testing.T) {
 	}
 }
 
+func TestAForwardProxyStillRefusesItsDeniedClientsWith403(t *testing.T) {
+	server := answersConnect(t, "HTTP/1.1 200 OK\r\n\r\n")
+	s := newWeb(t, Options{}, server)
+	s.route("a", "squid", server)
+	s.apply(denyLoopback, setIn("squid", state.OptClientACL, state.Int(1)))
+	if got := sendAndReadAll(t, s, connectRequest); !strings.HasPrefix(got, "HTTP/1.1 403 ") {
+		t.Errorf("got %q, want status 403", got)
+	}
+}
+
 func TestAClientThatIsBoundToOneOfSeveralNamesGetsNoTunnel(t *testing.T) {
 	for _, c := range []struct{ isBound, hasRoute, want bool }{{true, true, true}, {true, false, false}, {false, true, false}} {
 		s := newKeptRig(t, false)
