@@ -63,8 +63,8 @@ func TestProgressIsNotComparedAcrossAWrite(t *testing.T) {
 		})
 		exchange(t, client, "data")
 		s.eachConn(func(_ *loop, c *conn) {
-			if got := c.half[clientSide].pendingAtCount; got != 0 {
-				t.Errorf("spliced %t: got %d bytes to compare with, want 0", isSpliced, got)
+			if got := c.half[clientSide].pendingAtCount; got != 1 {
+				t.Errorf("spliced %t: got %d bytes to compare with, want 1", isSpliced, got)
 			}
 		})
 	}

@@ -115,8 +115,12 @@ func (l *loop) hasProgress(c *conn) bool {
 }
 
 // forgetUnacked is called for a write to one of c's sockets. That refills what a slow reader has taken,
-// so hasProgress could find the same number again, and take a steady reader for a stopped one.
-func (c *conn) forgetUnacked() { c.half[clientSide].pendingAtCount = 0 }
+// so hasProgress could find the same number again, and take a steady reader for a stopped one. Only
+// whether there was a backlog is kept, since its end is progress too.
+func (c *conn) forgetUnacked() {
+	last := &c.half[clientSide].pendingAtCount
+	*last = min(*last, 1)
+}
 
 // setCause records why c is about to be closed, where its state does not show it.
 func (l *loop) setCause(c *conn, why Cause) {

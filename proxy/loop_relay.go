@@ -210,6 +210,7 @@ func (l *loop) flush(c *conn, src, dst *half) bool {
 		case dst == &c.half[serverSide] && l.withholds(c):
 			err = syscall.EAGAIN
 		default:
+			c.forgetUnacked()
 			n, err = sock.Splice(pd.pipe.r, dst.fd, pd.to-pd.from)
 		}
 		switch {
@@ -270,7 +271,6 @@ func (l *loop) splice(c *conn, src, dst *half, limit int) int {
 	}
 	l.afterRead(src, n)
 	l.beforeWrite(c, dst)
-	c.forgetUnacked()
 	src.read += uint64(n)
 	if dst == &c.half[clientSide] {
 		l.onServerRead(c)
