@@ -154,12 +154,11 @@ func TestWhenAllHaveFailedTheOldestFailureIsTried(t *testing.T) {
 		w.set(state.OptBlacklist, state.Int(600))
 		w.fails(true, 0, 1, 2)
 		cfg := w.config.Load()
-		for _, i := range []int{2, 0, 1} {
-			w.blacklist(cfg.slots[i].server, errRefused, present())
-			w.now = present() + 1
-			time.Sleep(time.Millisecond)
+		// No time may pass before the visits: a probe that falls due would renew its server's failure.
+		for age, i := range []int{1, 0, 2} {
+			w.blacklist(cfg.slots[i].server, errRefused, present()-state.Time(age+1))
 		}
-		w.now = present()
+		synctest.Wait()
 		w.visits("10.0.0.1", "C A -")
 		w.fails(false, 0, 1, 2)
 		w.visits("10.0.0.2", "B")
