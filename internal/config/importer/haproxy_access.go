@@ -130,7 +130,7 @@ func (f *frontend) decideForAll(rules []*rule, q request) decision {
 	}
 	switch {
 	case main.isRefusal() && f.reads:
-		main.outcome = outcome{answer: cmp.Or(main.answer, unavailable), headers: main.headers}
+		main.outcome = outcome{answer: f.refusal(main), headers: main.headers}
 	case main.back == nil && !f.reads:
 		if !main.isRefusal() {
 			main.by.report(blocking, onlyListenerReads)

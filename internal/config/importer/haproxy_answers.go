@@ -16,6 +16,18 @@ const (
 	unavailable = "respond 503"
 )
 
+// refusal returns the answer for a decision that leads to no server. Unless a rule gives one, haproxy
+// sends 503 in HTTP mode, and closes in TCP mode. Behind a route, a close becomes status 403.
+func (f *frontend) refusal(d decision) string {
+	switch {
+	case d.answer != "":
+		return d.answer
+	case f.declaresHTTP() || d.by.to.declaresHTTP():
+		return unavailable
+	}
+	return forbidden
+}
+
 // isLine reports whether the words are a valid line of a service in pen's configuration.
 func isLine(words ...string) bool { return new(config.Draft).Add("trial", words...) == nil }
 

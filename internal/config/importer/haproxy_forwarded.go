@@ -15,7 +15,7 @@ const forwardedFor = "X-Forwarded-For"
 func (f *frontend) forwardFor(back *proxy, clients schemes) (rules []headerRule, ifNone *statement) {
 	r := headerRule{HeaderRule: state.HeaderRule{Action: state.HeaderAdd, Name: forwardedFor, Value: "$client"}, section: back}
 	for _, p := range []*proxy{f.proxy, back} {
-		if p.set["option forwardfor"] == nil || !p.http() || p.upgraded {
+		if p.set["option forwardfor"] == nil || !p.declaresHTTP() {
 			continue
 		}
 		r.from = p.get("option forwardfor")

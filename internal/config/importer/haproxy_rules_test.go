@@ -42,6 +42,19 @@ func TestRefusalsFailClosed(t *testing.T) {
 	}
 }
 
+func TestARequestWithoutAServerIsRefusedAsItsModeSays(t *testing.T) {
+	const head = "defaults; mode http; backend a; server s 10.0.0.1:80; backend empty; frontend f; bind :80; use_backend a if { hdr(host) a.org }; "
+	const tcp = "mode tcp; tcp-request inspect-delay 5s; tcp-request content accept if HTTP; "
+	for _, c := range []translation{
+		{"HTTP", "", []string{"route * f-503\n"}},
+		{"TCP", tcp, []string{"route * f-403\n"}},
+		{"TCP with a rule for HTTP", tcp + "http-request set-header X a", []string{"route * f-403\n"}},
+		{"TCP into an HTTP backend", tcp + "default_backend empty", []string{"route * f-503\n"}},
+	} {
+		c.run(t, "haproxy.cfg", head, "")
+	}
+}
+
 func TestLostProtectionBlocksTheStart(t *testing.T) {
 	for _, text := range []string{
 		"http-request deny if { path,lower -m beg /admin }",

@@ -156,3 +156,6 @@ func (p *proxy) has(name string) bool { return p.get(name) != nil }
 
 // http reports whether the section has `mode http`, and marks its `mode` line as translated.
 func (p *proxy) http() bool { return p.get("mode") != nil && p.get("mode").arg(1) == "http" }
+
+// declaresHTTP reports whether the section has `mode http` in the old file, and not from upgradeToHTTP.
+func (p *proxy) declaresHTTP() bool { return p.http() && !p.upgraded }
