@@ -85,7 +85,7 @@ func (s *site) isConnected() bool {
 	})
 }
 
-// isPairAgain reports whether a pair's third node has gone before it got its vote, and is no longer listed.
+// isPairAgain reports whether a pair's third node has no vote, and is no longer listed.
 func (s *site) isPairAgain() bool {
 	a, b := s.machines[0], s.machines[1]
 	return s.grown && a.hears(b) && a.loaded.peers == 2 && b.loaded.peers == 2 && a.status().Voters == 2

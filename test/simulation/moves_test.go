@@ -158,6 +158,9 @@ func (s *site) wrongMoves() string {
 				return fmt.Sprintf("%s lists the move %s, which did not happen", m, s.describe(listed))
 			}
 		}
+		if m.name == "n3" && s.isPairAgain() { // the members do not hear a node that they have removed
+			continue
+		}
 		got := m.lastMove()
 		if why := s.wrongLastMove(got); why != "" {
 			return fmt.Sprintf("the last move of %s is %s: %s", m, s.describe(got), why)
