@@ -39,6 +39,7 @@ var (
 	Release160 = Release{Version: "1.6.0", Commit: "b9ff83a4515659f305521ca3d22506b66be6a97d", Level: 8}
 	Release170 = Release{Version: "1.7.0", Commit: "feb05262297c0ee331c4581004a71ef313de6c7e", Level: 9}
 	Release180 = Release{Version: "1.8.0", Commit: "c3ef5916d7528f076a51a595e2f32377c421597a", Level: 10}
+	Release190 = Release{Version: "1.9.0", Commit: "390a465d84a4a2db28a2bcf7422e0f0a1e152eb1", Level: 11}
 
 	// Releases has all of them, the oldest first.
 	Releases = []Release{Release100, Release110, Release120, Release130, Release140, Release150, Release160, Release170, Release180}
