@@ -6,7 +6,6 @@ import (
 )
 
 // Addresses is what a node reports about the virtual addresses. This package only passes it on.
-// Older versions report none.
 type Addresses struct {
 	Own []netip.Addr `json:"own,omitempty"` // the node's virtual addresses that its configuration file still lists
 	// Expected are the addresses that a holder should have, as far as the node knows.

@@ -46,7 +46,7 @@ type bootstrapReply struct {
 	State      bool     `json:"state,omitempty"` // the sender has standalone state to import
 	Promised   ident.ID `json:"promised"`
 	Yes        bool     `json:"yes,omitempty"`
-	Unlisted   bool     `json:"unlisted,omitempty"` // the requester is not in the sender's peer list; older versions omit it
+	Unlisted   bool     `json:"unlisted,omitempty"` // the requester is not in the sender's peer list
 	// LostPartner says that the sender is one of two voters, and that the other voter was reinstalled.
 	LostPartner bool `json:"lost_partner,omitempty"`
 }

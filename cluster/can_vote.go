@@ -55,8 +55,7 @@ func (t *peerTable) othersCanElect(c *raftCore) bool {
 const syncTimeout = storage.FaultAfter + storage.CheckInterval
 
 // syncedVoters asks the other voters for a sync, and returns the ids of the voters that have completed
-// it in time. It returns early once the function enough returns true for those ids. A node older than
-// 1.4.0 cannot be asked, and is never among them.
+// it in time. It returns early once the function enough returns true for those ids.
 func (t *peerTable) syncedVoters(ctx context.Context, c *raftCore, enough func(synced []string) bool) (synced []string) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -66,7 +65,7 @@ func (t *peerTable) syncedVoters(ctx context.Context, c *raftCore, enough func(s
 	answers := make(chan string, len(voters))
 	for _, id := range voters {
 		asking.Go(func() {
-			if p := t.get(id); p.canVote() && p.SyncsOnRequest && c.peers.requestSync(ctx, id) {
+			if t.get(id).canVote() && c.peers.requestSync(ctx, id) {
 				answers <- id
 			} else {
 				answers <- ""
@@ -110,27 +109,21 @@ func (n *Node) checkDisks(ctx context.Context) (own bool, others []string) {
 	return <-done, others
 }
 
-// pairCanVote reports whether both nodes of a pair complete a disk sync. An older version cannot be
-// asked for a sync, so its report counts instead; otherwise the quorum would never return.
+// pairCanVote reports whether both nodes of a pair complete a disk sync.
 func (n *Node) pairCanVote() bool {
 	own, others := n.checkDisks(n.running)
-	return own && (len(others) > 0 || n.peers.anyAlive(func(p peer) bool { return p.canVote() && !p.SyncsOnRequest }))
+	return own && len(others) > 0
 }
 
 var errNotElectable = errors.New("the holder's disk has failed, and no majority of the other nodes is known to be able to vote")
 
 // confirmElectable returns nil if the successor can be elected without this node's vote. That requires
 // a majority of the voters that includes the successor, is heard by it, and has just completed a sync.
-// A voter of an older version cannot be asked for a sync. It counts by its report alone, but only if
-// this leader holds no address and so has nothing to lose.
 func (t *Transfers) confirmElectable(ctx context.Context, c *raftCore, to string) error {
 	voters, unheard := election.Voters(c.raft), t.peers.get(to).Unheard
 	elect := func(synced []string) bool {
-		holds := t.self.status.load().holder.Holding
 		ids := slices.DeleteFunc(slices.Clone(voters), func(id string) bool {
-			p := t.peers.get(id)
-			counts := (p.SyncsOnRequest && slices.Contains(synced, id)) || (!p.SyncsOnRequest && !holds)
-			return !p.canVote() || !counts || slices.Contains(unheard, parseID(id))
+			return !t.peers.get(id).canVote() || !slices.Contains(synced, id) || slices.Contains(unheard, parseID(id))
 		})
 		return slices.Contains(ids, to) && hasMajority(len(voters), len(ids))
 	}

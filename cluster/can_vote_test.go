@@ -30,19 +30,6 @@ func withSickDisks(t *testing.T, nodes int, test func(t *testing.T, c *testClust
 	})
 }
 
-// cannotSyncOnRequest makes the node report like a version before 1.4.0, which must not be asked.
-func (n *testNode) cannotSyncOnRequest(t *testing.T) {
-	n.core.Load().peers.checkSync = func(context.Context) bool {
-		t.Error("an older version is asked for a sync, and would close the connection")
-		return false
-	}
-	n.core.Load().peers.report = func() nodeReport {
-		r := n.reports.build()
-		r.SyncsOnRequest = false
-		return r
-	}
-}
-
 // The holder writes first, so it notices the stall while the others still report good disks.
 func TestSharedStallKeepsTheLease(t *testing.T) {
 	withSickDisks(t, 3, func(t *testing.T, c *testCluster, disks []sickDisk, holder int) {
@@ -128,22 +115,6 @@ func TestLeaderStuckBeforeItsFirstCommitResigns(t *testing.T) {
 		}
 		first.Store(&Node{}) // raft never answers a barrier that is still queued when it stops
 		time.Sleep(5 * time.Second)
-	})
-}
-
-func TestStuckLeaderBesideOlderNodes(t *testing.T) {
-	withSickDisks(t, 3, func(t *testing.T, c *testCluster, disks []sickDisk, holder int) {
-		for _, n := range c.nodes {
-			n.cannotSyncOnRequest(t)
-		}
-		disks[holder].stall()
-		for _, holds := range []bool{true, false} {
-			c.nodes[holder].Self.SetHolderStatus(HolderStatus{Holding: holds})
-			time.Sleep(10 * time.Second)
-			if leads := c.holder() == holder; leads != holds {
-				t.Errorf("it holds addresses: %t, it still leads: %t", holds, leads)
-			}
-		}
 	})
 }
 

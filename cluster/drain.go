@@ -47,9 +47,7 @@ func (n *Node) SetDrained(by, node string, drained bool, commit func(state.Comma
 		return nil
 	}
 	ops := append(forgetFormerMembers(n.View(), s.Members), state.SetNode{Node: m.ID.String(), Drained: drained})
-	if n.View().Level() >= 2 {
-		ops = append(ops, state.Timestamp{Wall: state.At(time.Now())})
-	}
+	ops = append(ops, state.Timestamp{Wall: state.At(time.Now())})
 	if err := commit(state.Command{By: by, Ops: ops}); err != nil {
 		return fmt.Errorf("%s %s: %w", what, m.label(), err)
 	}

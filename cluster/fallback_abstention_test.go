@@ -88,21 +88,16 @@ func TestFallbackYieldsOnlyIfBothCanVote(t *testing.T) {
 
 func TestFallbackYieldsToANewerLog(t *testing.T) {
 	for _, tt := range []struct {
-		name         string
-		older, stuck bool // of the node with the newer log
-		want         bool
+		name  string
+		stuck bool // of the node with the newer log
+		want  bool
 	}{
 		{name: "both disks work", want: true},
-		{name: "an older version", older: true, want: true},
-		{name: "an older version with a stuck disk", older: true, stuck: true},
+		{name: "a stuck disk", stuck: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withSickDisks(t, 2, func(t *testing.T, c *testCluster, disks []sickDisk, leader int) {
 				holder, other := c.nodes[1-leader], c.nodes[leader]
-				if tt.older {
-					other.cannotSyncOnRequest(t)
-					time.Sleep(2 * reportInterval)
-				}
 				c.cutAll()
 				other.Propose(t.Context(), permit(1))
 				await(t, "fallback", time.Second, func() bool { return holder.Fallback.SetActive(true) })

@@ -153,7 +153,7 @@ func (f *Fallback) PeerEvidence() PeerEvidence {
 	if h.heard() {
 		heard(h.at, "the cluster's port")
 		s.Outranks = c.elector.Outranks(other, h.rank())
-		s.KeepsToHoldTime = h.KeepsToHoldTime
+		s.HasReported = true
 	} else {
 		s.Outranks = other < c.id
 	}
@@ -174,9 +174,7 @@ func (f *Fallback) PeerEvidence() PeerEvidence {
 	s.NeedsVote = signs.NeedsVote
 	s.Abstains = signs.Abstains
 	s.Follows = signs.LedTerm == c.raft.CurrentTerm()
-	// Believe KeepsToHoldLimit only in a report from the peer's current process, since the peer may
-	// have been downgraded.
-	s.KeepsToHoldLimit = h.KeepsToHoldLimit && h.hello.Boot == signs.Process
+	s.ProcessHasReported = h.heard() && h.hello.Boot == signs.Process
 	// An observed exit stops counting once the peer is heard FallbackHoldTime or more after it. Data
 	// that arrives sooner may be from the dead process. A restarted process waits a long time before it
 	// takes the address, and is recognised by whatever it sends meanwhile.

@@ -110,14 +110,14 @@ func TestAReportDiesWithItsProcess(t *testing.T) {
 		time.Sleep(time.Second)
 		leader := c.holder()
 		n := c.nodes[1-leader]
-		if got := n.Fallback.PeerEvidence(); !got.HasLease || !got.KeepsToHoldLimit {
+		if got := n.Fallback.PeerEvidence(); !got.HasLease || !got.ProcessHasReported {
 			t.Fatalf("got %+v, want the leader's report to count", got)
 		}
 		firewalls[leader].set(true) // the next process answers, but sends no report
 		c.kill(leader)
 		c.start(leader)
 		time.Sleep(c.hb)
-		if got := n.Fallback.PeerEvidence(); got.ProcessEnded || got.HasLease || got.KeepsToHoldLimit {
+		if got := n.Fallback.PeerEvidence(); got.ProcessEnded || got.HasLease || got.ProcessHasReported {
 			t.Errorf("got %+v, want a running process without a report", got)
 		}
 	})

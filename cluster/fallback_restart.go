@@ -21,9 +21,6 @@ const (
 	restartName  = "restart"
 	restartMagic = "penrest1"
 
-	// restartLevel is the state level from which all nodes honour election.MaxWatchGap when they see a
-	// peer's process exit.
-	restartLevel state.Level = 6
 	// resumeWithin is how old a restart note may be and still shorten the wait before a takeover. An
 	// older note may be from a backup.
 	resumeWithin = time.Minute
@@ -121,9 +118,7 @@ func (f *Fallback) leaveRestartNote(opened, closed time.Time) {
 	e := f.PeerEvidence()
 	e.Silence -= time.Since(closed)
 	note.at = time.Now()
-	note.unwatched = note.unwatched &&
-		state.Level(f.store.Meta.Load().Level) >= restartLevel &&
-		e.exitsUnwatched(closed.Sub(opened))
+	note.unwatched = note.unwatched && e.exitsUnwatched(closed.Sub(opened))
 	b, err := note.encode()
 	if err == nil {
 		// Write the file directly: it needs no sync, and storage.Health would retry a failed write

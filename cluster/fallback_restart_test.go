@@ -24,14 +24,12 @@ func TestOnlyAnUnwatchedExitShortensTheNextWait(t *testing.T) {
 	const s = time.Second
 	for name, tt := range map[string]struct {
 		together, alone, off time.Duration
-		level                state.Level
 		resumes              bool
 	}{
-		"alone for a while":            {15 * s, 7 * s, s, restartLevel, true},
-		"the other was just heard":     {20 * s, 4 * s, s, restartLevel, false},
-		"the previous exit is recent":  {s, 7 * s, s, restartLevel, false},
-		"off for long":                 {15 * s, 7 * s, resumeWithin, restartLevel, false},
-		"the other may be an old node": {15 * s, 7 * s, s, restartLevel - 1, false},
+		"alone for a while":           {15 * s, 7 * s, s, true},
+		"the other was just heard":    {20 * s, 4 * s, s, false},
+		"the previous exit is recent": {s, 7 * s, s, false},
+		"off for long":                {15 * s, 7 * s, resumeWithin, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			racedetector.BubbleOrSkip(t, func(t *testing.T) {
@@ -40,7 +38,6 @@ func TestOnlyAnUnwatchedExitShortensTheNextWait(t *testing.T) {
 				c.start(1)
 				c.holder()
 				await(t, "two members", 10*s, c.members(2))
-				must(t, n.proposer(t.Context())(state.Command{Ops: []state.Op{state.SetLevel{Level: tt.level}}}))
 				time.Sleep(tt.together)
 				c.kill(1)
 				time.Sleep(tt.alone)
@@ -146,7 +143,6 @@ func TestWhatAStartTakesFromARestartNote(t *testing.T) {
 func TestASurvivorsSilenceCountsUntilItsPortCloses(t *testing.T) {
 	withPair(t, func(t *testing.T, c *testCluster, leader, follower int) {
 		n := c.nodes[leader]
-		must(t, n.proposer(t.Context())(state.Command{Ops: []state.Op{state.SetLevel{Level: restartLevel}}}))
 		time.Sleep(time.Second)
 		c.kill(follower)
 		time.Sleep(7 * time.Second)

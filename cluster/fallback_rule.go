@@ -71,20 +71,19 @@ type Gateway struct {
 
 // PeerEvidence is what a node knows of the other node of a pair, the peer.
 type PeerEvidence struct {
-	Pair            bool            // this node is one of two voters, and no recovery has left it behind
-	RemovalPending  bool            // Pair is unset only because the removal of the third voter may not be committed
-	Learner         bool            // there is a third member, which may have been given a vote without this node's knowledge
-	Leader          bool            // another node leads and was heard recently, or this node is transferring the leadership
-	Silence         time.Duration   // time since the peer was last heard on any path, or else since this process started
-	Path            string          // how the peer was last heard, such as "gossip"; empty: this process has never heard it
-	Outranks        bool            // the peer has the better rank; until it reports, the lower node id wins
-	NeedsVote       bool            // the peer has the newer log, and needs this node's vote to lead
-	Fallback        *FallbackStatus // the peer's report while it is in fallback; else nil
-	HasLease        bool            // the peer reports a valid lease
-	KeepsToHoldTime bool            // the peer's version keeps to FallbackHoldTime; older ones hold longer
-	// KeepsToHoldLimit is set when the peer's current process limits its hold time to HoldLimit, which
-	// may be shorter than FallbackHoldTime.
-	KeepsToHoldLimit bool
+	Pair           bool            // this node is one of two voters, and no recovery has left it behind
+	RemovalPending bool            // Pair is unset only because the removal of the third voter may not be committed
+	Learner        bool            // there is a third member, which may have been given a vote without this node's knowledge
+	Leader         bool            // another node leads and was heard recently, or this node is transferring the leadership
+	Silence        time.Duration   // time since the peer was last heard on any path, or else since this process started
+	Path           string          // how the peer was last heard, such as "gossip"; empty: this process has never heard it
+	Outranks       bool            // the peer has the better rank; until it reports, the lower node id wins
+	NeedsVote      bool            // the peer has the newer log, and needs this node's vote to lead
+	Fallback       *FallbackStatus // the peer's report while it is in fallback; else nil
+	HasLease       bool            // the peer reports a valid lease
+	HasReported    bool            // this process has had a report from the peer
+	// ProcessHasReported is set when the peer's current process has reported.
+	ProcessHasReported bool
 	// Follows is set when the peer has led the newest term that this node knows.
 	Follows bool
 	// Resumes is set when this node's previous process held the address in fallback until it exited a
@@ -141,8 +140,7 @@ const (
 	fallbackMargin  = 200 * time.Millisecond
 
 	// fallbackNoEvidence is the long wait: the silence that is required before a takeover when silence
-	// is weak evidence, because the peer runs an older version, which holds the address longer, or no
-	// gateway is probed.
+	// is weak evidence, because the peer has not reported, or no gateway is probed.
 	fallbackNoEvidence = 3 * time.Second
 	// fallbackRankDelay is added to the long wait, and to fallbackNeverHeard, if the peer ranks higher
 	// than this node.
@@ -321,7 +319,7 @@ func (e Evidence) challengeTiming(hb time.Duration) (silence, begin, every time.
 		silence = FallbackShortSilence
 	}
 	every = (silence - begin) / probeCount
-	long := e.NotRequired || !e.KeepsToHoldTime
+	long := e.NotRequired || !e.HasReported
 	if long {
 		silence, every = max(fallbackNoEvidence, 3*hb), probeIntervalSilent
 		begin = silence

@@ -28,7 +28,7 @@ func (e PeerEvidence) HoldLimit(hb time.Duration) time.Duration {
 // hasPromise reports whether the peer can be relied on now to hold the address for no longer than
 // shortHoldTime without new evidence.
 func (e PeerEvidence) hasPromise(hb time.Duration) bool {
-	return hb == MinHeartbeat && e.Follows && e.KeepsToHoldLimit && e.HearsUs && e.HearsUsAge < shortPromise
+	return hb == MinHeartbeat && e.Follows && e.ProcessHasReported && e.HearsUs && e.HearsUsAge < shortPromise
 }
 
 // mayWaitShort reports whether FallbackShortSilence is enough for a takeover. An equally short break in

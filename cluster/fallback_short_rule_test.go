@@ -15,7 +15,7 @@ func TestWhenTheWaitIsShort(t *testing.T) {
 	}{
 		{"timing fast", 100 * ms, func(*Evidence) {}, 330 * ms},
 		{"timing lan", 200 * ms, func(*Evidence) {}, 700 * ms},
-		{"the peer runs 1.2.0", 100 * ms, func(e *Evidence) { e.KeepsToHoldLimit = false }, 700 * ms},
+		{"the peer's process has not reported", 100 * ms, func(e *Evidence) { e.ProcessHasReported = false }, 700 * ms},
 		{"the peer was not the leader", 100 * ms, func(e *Evidence) { e.Follows = false }, 700 * ms},
 		{"its promise has expired", 100 * ms, func(e *Evidence) { e.HearsUsAge = time.Second }, 700 * ms},
 		{"it has never answered", 100 * ms, func(e *Evidence) { e.HearsUs = false }, 700 * ms},
@@ -25,7 +25,7 @@ func TestWhenTheWaitIsShort(t *testing.T) {
 		{"gateway none", 100 * ms, func(e *Evidence) { e.NotRequired = true }, 3 * time.Second},
 	} {
 		e := evidence()
-		e.Follows, e.KeepsToHoldLimit, e.HearsUs, e.HearsUsAge, e.LosslessFor = true, true, true, 999*ms, time.Hour
+		e.Follows, e.ProcessHasReported, e.HearsUs, e.HearsUsAge, e.LosslessFor = true, true, true, 999*ms, time.Hour
 		c.do(&e)
 		for e.Silence = 0; e.Silence < never && DecideFallback(e, c.hb).Act != ActAcquire; {
 			e.Silence += ms
@@ -74,7 +74,6 @@ func TestFastPairTakesOver(t *testing.T) {
 		want          time.Duration
 	}{
 		{"both are fast", nothing, nothing, 330 * ms},
-		{"the holder runs 1.2.0", func(s *pairSim, h int) { s.nodes[h].old.Store(true) }, nothing, 700 * ms},
 		{"the holder is slower", slowHolder, nothing, 700 * ms},
 		{"the standby is slower", slowStandby, nothing, 700 * ms},
 		{"the holder becomes slower", nothing, slowHolder, 330 * ms},

@@ -11,7 +11,7 @@ func evidence() Evidence {
 	return Evidence{
 		Eligible: true, Carrier: true, Free: true, RunningFor: time.Hour,
 		Gateway:      Gateway{Name: "the gateway", Answers: true, SteadyFor: time.Hour},
-		PeerEvidence: PeerEvidence{Pair: true, Path: "gossip", Silence: 700 * ms, KeepsToHoldTime: true},
+		PeerEvidence: PeerEvidence{Pair: true, Path: "gossip", Silence: 700 * ms, HasReported: true},
 	}
 }
 
@@ -42,7 +42,7 @@ func TestFallback(t *testing.T) {
 	first := kept // the first in rank of two challengers that both hold the address
 	first.Holds = HoldsChallenger
 	first.Fallback = rival(false, true)
-	old := func(e *Evidence) { e.KeepsToHoldTime, e.Silence = false, 3*time.Second }
+	old := func(e *Evidence) { e.HasReported, e.Silence = false, 3*time.Second }
 	for _, c := range []struct {
 		name string
 		from Evidence
@@ -165,7 +165,7 @@ func TestFallbackRightEndsFirst(t *testing.T) {
 		if d.Act != ActKeep || e.Silence-100*ms-d.HoldTime < fallbackMargin {
 			t.Errorf("heartbeat timeout %v: %v for %v, and taken after %v", hb, d.Act, d.HoldTime, e.Silence)
 		}
-		if p := DecideFallback(Evidence{Eligible: true, Carrier: true, RunningFor: hb, Gateway: e.Gateway, PeerEvidence: PeerEvidence{Pair: true, Path: "x", Silence: hb, KeepsToHoldTime: true}}, hb); hb+probeCount*p.ProbeInterval > e.Silence {
+		if p := DecideFallback(Evidence{Eligible: true, Carrier: true, RunningFor: hb, Gateway: e.Gateway, PeerEvidence: PeerEvidence{Pair: true, Path: "x", Silence: hb, HasReported: true}}, hb); hb+probeCount*p.ProbeInterval > e.Silence {
 			t.Errorf("heartbeat timeout %v: asking takes until %v, and the silence only %v", hb, hb+probeCount*p.ProbeInterval, e.Silence)
 		}
 	}

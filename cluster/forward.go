@@ -109,9 +109,6 @@ func (n *Node) tryOnLeader(ctx context.Context, c *raftCore, q forwardedRequest)
 		err := n.doAsLeader(ctx, c, q)
 		return errors.Is(err, errNotLeading), err
 	}
-	if q.Restart && !n.peers.get(string(id)).supportsPermits() {
-		return false, fmt.Errorf("%s leads with a version that gives no permits: upgrade it first", n.label(string(id)))
-	}
 	ctx, cancel := context.WithTimeout(ctx, n.forwardTimeout(q))
 	defer cancel()
 	r, sent, err := c.forward(ctx, string(id), addr, q, nil)

@@ -92,7 +92,7 @@ func (n *Node) onTimeoutChange(hb time.Duration) {
 
 // AwaitHeartbeatTimeout waits until the leader has confirmed the timeout from SetHeartbeatTimeout,
 // and returns "". Without a leader it returns "" at once. If ctx ends first it returns the leader's
-// name; an older version never confirms.
+// name.
 func (n *Node) AwaitHeartbeatTimeout(ctx context.Context) string {
 	for {
 		leader, _ := n.Leader()

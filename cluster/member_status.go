@@ -29,7 +29,7 @@ type MemberStatus struct {
 	Eligible bool           `json:"eligible"`
 	Why      string         `json:"why,omitempty"` // why the member is not eligible
 	// Capacity is how many addresses the member could hold, drained or not; zero if it has a fault or
-	// is not alive. Older versions do not report it, even if they are eligible.
+	// is not alive.
 	Capacity int  `json:"capacity,omitempty"`
 	Drained  bool `json:"drained"`
 	// The fields from Leased to UnreplicatedAge are from the member's last report. Another node's claim

@@ -100,32 +100,9 @@ func (l *moveLog) noteYield(cause string) {
 	}
 }
 
-// receive takes in the news that came with a peer's report. A version before 1.9.0 sends none, so its
-// tenure is inferred from the report, with one tenure for each term.
-func (l *moveLog) receive(from transport.Hello, r nodeReport, news []byte) {
-	now := time.Now()
-	if len(news) > 0 {
-		if err := l.record.Merge(news, now); err != nil {
-			l.log.Debug("a node's moves are ignored", "member", from.Name, "err", err)
-		}
-		return
+// receive takes in the news that came with a peer's report.
+func (l *moveLog) receive(from transport.Hello, news []byte) {
+	if err := l.record.Merge(news, time.Now()); err != nil {
+		l.log.Debug("a node's moves are ignored", "member", from.Name, "err", err)
 	}
-	t := moves.Tenure{Key: moves.Key{Node: from.Node, Process: from.Boot}}
-	switch {
-	case !r.holds():
-		return
-	case r.Leased && r.Leadership != nil:
-		t.Term = r.Leadership.Term
-		t.Reason = transport.ReasonText(r.Leadership.Reason)
-	case r.Fallback != nil:
-		t.Term = r.Fallback.Term
-		t.Reason = election.ChangeFallback
-	default:
-		return
-	}
-	t.Number = t.Term
-	t.Length = election.AgeOf(r.Holder.SinceMS)
-	t.Began = now.Add(-t.Length)
-	t.Observed = causeOfKind[election.KindOf(t.Reason)]
-	l.record.Add(t)
 }

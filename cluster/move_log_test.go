@@ -4,11 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"pen/cluster/internal/election"
-	"pen/cluster/internal/transport"
 	"pen/test/racedetector"
 )
 
@@ -188,36 +186,6 @@ func TestATenureInFallbackBeginsWhenTheAddressesAreHeld(t *testing.T) {
 		n.Fallback.SetStatus(FallbackStatus{Since: want.Add(-time.Second), Term: 9})
 		if got := n.moveLog.record.Last().Began; !got.Equal(want) {
 			t.Errorf("got %v, want %v", got, want)
-		}
-	})
-}
-
-func TestTheTenuresOfAnOlderVersionAreInferred(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a, b := transport.Hello{Node: ID{1}}, transport.Hello{Node: ID{2}}
-		heldFor := func(d time.Duration) *holderStatusJSON {
-			return &holderStatusJSON{Holding: true, SinceMS: d.Milliseconds()}
-		}
-		crash := &leadership{Term: 3, Reason: election.ChangeGuard}
-		var l moveLog
-		l.receive(a, nodeReport{Holder: heldFor(time.Hour), Leased: true, Leadership: &leadership{Term: 2}}, nil)
-		time.Sleep(time.Minute)
-		l.receive(b, nodeReport{Leased: true, Leadership: crash}, nil)
-		l.receive(b, nodeReport{Holder: heldFor(time.Second), Leadership: crash}, nil)
-		l.receive(b, nodeReport{Holder: heldFor(time.Second), Leased: true, Leadership: crash}, []byte("[]"))
-		if got := l.record.Moves(); got != nil {
-			t.Fatalf("without the addresses, without a lease, or from a newer version: got %+v, want no move", got)
-		}
-		l.receive(b, nodeReport{Holder: heldFor(time.Second), Leased: true, Leadership: crash}, nil)
-		first := time.Now().Add(-time.Second)
-		time.Sleep(time.Minute)
-		l.receive(a, nodeReport{Holder: heldFor(time.Second), Fallback: &fallbackStatusJSON{Term: 3}}, nil)
-		want := []Move{
-			{From: a.Node.String(), To: b.Node.String(), At: first, Term: 3, Reason: election.ChangeGuard, Cause: causeEnded},
-			{From: b.Node.String(), To: a.Node.String(), At: first.Add(time.Minute), Term: 3, Reason: election.ChangeFallback},
-		}
-		if got := l.record.Moves(); !slices.Equal(got, want) {
-			t.Errorf("got %+v, want %+v", got, want)
 		}
 	})
 }

@@ -123,7 +123,7 @@ func (n *Node) openPort(p storage.NodeMeta) (err error) {
 			Priority:     int32(self.Priority),
 			Witness:      self.Witness,
 			StateVersion: uint32(state.NewestLevel),
-			Level:        p.Level,
+			Level:        max(p.Level, uint32(state.BaseLevel)), // so both sides refuse a node before the previous release
 		},
 	})
 	if err != nil {
@@ -173,7 +173,7 @@ func (n *Node) buildParts() {
 	}
 	n.level = &levelRaiser{
 		store: n.store, mux: n.mux, replica: n.replica, leaders: n.leaders, peers: n.peers, peerList: list,
-		propose: n.Propose, name: name, log: n.log,
+		propose: n.Propose, withRaise: n.cfg.WithRaise, name: name, log: n.log,
 	}
 	n.Transfers = &Transfers{
 		core: core, self: n.Self, leaders: n.leaders, members: n.members, peers: n.peers, peerList: list,

@@ -13,13 +13,12 @@ import (
 )
 
 // nodeReport is the status that a node sends to its peers, periodically and at once after important
-// changes. Older versions omit some fields.
+// changes.
 type nodeReport struct {
 	Applied         uint64                 `json:"applied"`
-	Eligible        bool                   `json:"eligible"`              // the sender could hold every address, and has no fault
-	Capacity        int                    `json:"capacity,omitempty"`    // how many addresses the sender could hold; zero if it has a fault
-	Why             string                 `json:"why,omitempty"`         // why the sender is not eligible
-	LastResort      bool                   `json:"last_resort,omitempty"` // Capacity is zero only because the sender is impaired
+	Eligible        bool                   `json:"eligible"`           // the sender could hold every address, and has no fault
+	Capacity        int                    `json:"capacity,omitempty"` // how many addresses the sender could hold; zero if it has a fault
+	Why             string                 `json:"why,omitempty"`      // why the sender is not eligible
 	CapacityMoves   election.CapacityMoves `json:"gains,omitempty"`
 	Leased          bool                   `json:"leased,omitempty"` // the sender's lease is valid
 	Rank            *election.Rank         `json:"rank,omitempty"`   // supersedes the rank in the sender's hello
@@ -32,33 +31,32 @@ type nodeReport struct {
 	Fallback        *fallbackStatusJSON    `json:"alone,omitempty"`     // nil unless the sender holds the address without a quorum
 	FallbackEnabled bool                   `json:"falls,omitempty"`     // fallback is enabled on the sender
 	PastFallbacks   *pastFallbacks         `json:"was_alone,omitempty"` // nil: the sender knows of no past fallback of its own
-	// KeepsToHoldTime is set by versions that give the address up in fallback after FallbackHoldTime
-	// without evidence. Older ones hold it longer.
-	KeepsToHoldTime bool `json:"prompt,omitempty"`
-	// KeepsToHoldLimit is set by versions that also honour the shorter PeerEvidence.HoldLimit in
-	// fallback.
-	KeepsToHoldLimit bool `json:"hold_limit,omitempty"`
-	// SyncsOnRequest is set by versions that answer message.Sync. Older ones close the connection.
-	SyncsOnRequest bool `json:"syncs,omitempty"`
-	// Suspends is set by versions that report a Suspension. They also report Term, the newest raft
-	// term that they know.
-	Suspends bool   `json:"suspends,omitempty"`
-	Term     uint64 `json:"term,omitempty"`
+	Term            uint64                 `json:"term,omitempty"`      // the newest raft term that the sender knows
 	// Volunteers says that the node would hold addresses if no other node did, whatever the state of
 	// its disk.
 	Volunteers bool `json:"volunteers,omitempty"`
-	// Timing supersedes the heartbeat timeout in the node's hello; nil: an older version.
+	// Timing supersedes the heartbeat timeout in the node's hello; nil: raft has not started.
 	Timing *election.Timing `json:"timing,omitempty"`
 	Pace   election.Pace    `json:"pace,omitzero"`
 
-	Impaired  bool     `json:"impaired,omitempty"` // the sender is impaired; unlike LastResort, also set on an anycast node
 	Standing  Standing `json:"standing,omitempty"`
 	LastHeld  tenure   `json:"last_held,omitzero"`
 	Unheard   []ID     `json:"unheard,omitempty"`   // the voters that the sender does not hear
 	Prospects []ID     `json:"prospects,omitempty"` // the voters that the sender hears, and that might hold an address
 	Refused   []ID     `json:"refused,omitempty"`   // the voters that the sender hears, and for which the address provider's API fails
 
-	Fitness *fitnessJSON `json:"fitness,omitempty"` // nil: the sender runs an older version, see fitness_wire.go
+	Fitness fitnessJSON `json:"fitness"`
+
+	abilities
+}
+
+// abilities are always sent, and never read. Without them, a node of release 1.9.0 would take this one
+// for far older, and wait seconds longer before a takeover.
+type abilities struct {
+	HoldTime  bool `json:"prompt"`
+	HoldLimit bool `json:"hold_limit"`
+	Syncs     bool `json:"syncs"`
+	Suspends  bool `json:"suspends"`
 }
 
 // pastFallbacks says that a node has held the address without a quorum. The other node needs to know
@@ -167,17 +165,15 @@ type reporter struct {
 func (r *reporter) build() nodeReport {
 	own, now := r.self.status.load(), time.Now()
 	o := nodeReport{
-		Rank:             new(r.peerList.Load().rank()),
-		RemovedBy:        own.removedBy,
-		Holder:           own.holder.pack(now),
-		Fallback:         own.fallback.pack(now),
-		FallbackEnabled:  own.fallbackEnabled,
-		KeepsToHoldTime:  true,
-		KeepsToHoldLimit: true,
-		CapacityMoves:    r.moves.load().ForReport(now),
-		Addresses:        own.addresses,
-		Connections:      own.connections,
-		SyncsOnRequest:   true,
+		Rank:            new(r.peerList.Load().rank()),
+		RemovedBy:       own.removedBy,
+		Holder:          own.holder.pack(now),
+		Fallback:        own.fallback.pack(now),
+		FallbackEnabled: own.fallbackEnabled,
+		CapacityMoves:   r.moves.load().ForReport(now),
+		Addresses:       own.addresses,
+		Connections:     own.connections,
+		abilities:       abilities{HoldTime: true, HoldLimit: true, Syncs: true},
 	}
 	if own.pastFallbacks > 0 {
 		o.PastFallbacks = &pastFallbacks{own.pastFallbacks, now.Sub(own.fallbackEnded).Milliseconds()}
@@ -233,11 +229,6 @@ func (r *reporter) receive(c *raftCore, h transport.Hello, o nodeReport) (counts
 	c.elector.RecordPace(h.Node.String(), o.Pace, now.Add(reportLifetime))
 	r.moves.update(func(m *election.CapacityMoves) { *m = m.Merge(o.CapacityMoves, now) })
 	r.self.recordTenure(o.LastHeld)
-	// An older version does not report LastHeld, so derive the last holder from a leader's own claim to
-	// hold the addresses.
-	if o.Leased && o.Leadership != nil && o.holds() {
-		r.self.recordTenure(tenure{h.Node, o.Leadership.Term, h.Addr})
-	}
 	was := r.peers.record(h, o, now)
 	leader, _ := r.core.leader()
 	r.peers.recordLag(h.Node, c.raft.AppliedIndex(), leader != "")

@@ -411,7 +411,7 @@ func (p *peerConns) serve(ctx context.Context, s transport.Stream) {
 				r.Abstains = p.abstain(s.Hello.Node)
 			}
 			say(r)
-			p.moveLog.receive(s.Hello, *m.Report, body)
+			p.moveLog.receive(s.Hello, body)
 		case m.Removed != nil && p.onRemoved != nil:
 			p.onRemoved(*m.Removed)
 			say(reply{Yes: true})

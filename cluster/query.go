@@ -19,13 +19,7 @@ type queryReply struct {
 	Err string `json:"err,omitempty"`
 }
 
-const (
-	queryTime     = 3 * time.Second // the time limit of Query
-	queryProtocol = 2               // the first protocol version with queries
-)
-
-// ErrOldNode says that a node runs a version that is too old for the request.
-var ErrOldNode = errors.New("it runs a version that cannot be asked for this: upgrade it")
+const queryTime = 3 * time.Second // the time limit of Query
 
 // Query sends a request to a node, given by name, id or address, whose Config.AnswerQuery answers
 // it. It times out after three seconds. After an error it is unknown whether the node acted on it.
@@ -34,8 +28,7 @@ func (n *Node) Query(ctx context.Context, node, what string) ([]byte, error) {
 }
 
 // QueryWith is Query with data of up to state.MaxCommand bytes. The node's Config.AnswerQuery gets one
-// string: the argument what, followed by the data. A node that does not know state level 6 drops the
-// data.
+// string: the argument what, followed by the data.
 func (n *Node) QueryWith(ctx context.Context, node, what string, data []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTime)
 	defer cancel()
@@ -66,11 +59,8 @@ func sendQuery(ctx context.Context, streams transport.Streams, m MemberStatus, w
 		return nil, err
 	}
 	defer s.Close()
-	switch {
-	case s.Hello.Node != m.ID:
+	if s.Hello.Node != m.ID {
 		return nil, errors.New("another node is at its address")
-	case s.Protocol() < queryProtocol:
-		return nil, ErrOldNode
 	}
 	stop := context.AfterFunc(ctx, func() { s.Close() })
 	defer stop()

@@ -13,7 +13,7 @@ var ErrNotAlive = errors.New("it does not answer")
 
 // RecordPeers returns the members to which connection records may be sent: all but this node and the
 // known witnesses. A member's value in the map is nil if DialRecords would try to connect to the
-// member, and otherwise ErrNotAlive or ErrOldNode.
+// member, and otherwise ErrNotAlive.
 func (n *Node) RecordPeers() map[ID]error {
 	c := n.core.Load()
 	if c == nil {
@@ -28,20 +28,16 @@ func (n *Node) RecordPeers() map[ID]error {
 	return all
 }
 
-// takesRecords returns why no stream of connection records can be opened to the peer, or nil. It
-// decides from the peer's report, since an older node would log the attempt to connect as a refusal.
+// takesRecords returns why no stream of connection records can be opened to the peer, or nil.
 func (p peer) takesRecords() error {
-	switch {
-	case !p.alive():
+	if !p.alive() {
 		return ErrNotAlive
-	case p.hello.Max < transport.RecordsProtocol:
-		return ErrOldNode
 	}
 	return nil
 }
 
 // DialRecords opens an authenticated stream to another node, which gets it from AcceptRecords. What
-// it carries is up to the daemon. It fails at once with ErrNotAlive or ErrOldNode, and otherwise
+// it carries is up to the daemon. It fails at once with ErrNotAlive, and otherwise
 // takes three seconds at most. The caller closes the stream.
 func (n *Node) DialRecords(ctx context.Context, to ID) (net.Conn, error) {
 	p := n.peers.get(to.String())

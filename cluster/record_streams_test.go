@@ -7,26 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"pen/cluster/internal/transport"
 	"pen/test/racedetector"
 )
 
-func TestRecordStreamsReachOnlyNodesThatKnowThem(t *testing.T) {
+func TestRecordStreamsReachAllButWitnesses(t *testing.T) {
 	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 4)
 		c.peers[3].Witness = true
-		c.opened = func(i int, n *Node) {
-			if i == 2 {
-				n.mux.UpdateHello(func(h *transport.Hello) { h.Max = transport.RecordsProtocol - 1 })
-			}
-		}
 		c.form()
-		a, b, old := c.nodes[0], parseID(c.nodes[1].ID()), parseID(c.nodes[2].ID())
-		if got, want := a.RecordPeers(), (map[ID]error{b: nil, old: ErrOldNode}); !maps.Equal(got, want) {
+		a, b, other := c.nodes[0], parseID(c.nodes[1].ID()), parseID(c.nodes[2].ID())
+		if got, want := a.RecordPeers(), (map[ID]error{b: nil, other: nil}); !maps.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
-		}
-		if _, err := a.DialRecords(t.Context(), old); !errors.Is(err, ErrOldNode) {
-			t.Errorf("got %v, want %v", err, ErrOldNode)
 		}
 		out, err := a.DialRecords(t.Context(), b)
 		if err != nil {

@@ -28,8 +28,7 @@ func (n *Node) AnnounceRelease(term uint64) {
 // the successor: the successor itself, if it is connected, and, counting this node, a majority of the
 // connected nodes.
 //
-// The message's body has the assignments of clients to servers that are not replicated yet. Nodes that
-// run version 1.0.0 ignore it.
+// The message's body has the assignments of clients to servers that are not replicated yet.
 func (p *peerConns) broadcastRelease(w election.Release) <-chan struct{} {
 	unreplicated := p.unreplicated.encode()
 	p.mu.Lock()

@@ -11,7 +11,6 @@ import (
 
 	"pen/cluster/internal/ident"
 	"pen/internal/base/wait"
-	"pen/state"
 )
 
 // Nodes that are upgraded at the same time restart one by one: each first asks the leader for a permit.
@@ -24,9 +23,6 @@ const (
 	// restartExclusive is how long after a restart permit no other node gets one. By then the others
 	// have noticed that the restarting node is down, and it counts as not ready until it is back.
 	restartExclusive = 15 * time.Second
-
-	// permitsSince is the first state level whose programs support restart permits.
-	permitsSince state.Level = 3
 )
 
 // restartPermit is the last permit to restart that this node has given as the leader.
@@ -136,7 +132,3 @@ func (s NodeStatus) delaysRestart(m, asker *MemberStatus) string {
 	}
 	return ""
 }
-
-// supportsPermits reports whether a node's version supports restart permits. An older one would
-// treat the request as an empty command.
-func (p peer) supportsPermits() bool { return state.Level(p.hello.StateVersion) >= permitsSince }

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"pen/state"
 	"pen/test/racedetector"
 )
 
@@ -138,16 +137,6 @@ func TestTheNodeWithThePermitNeedNotWaitForAnother(t *testing.T) {
 	p := restartPermit{to: ID{1}, given: t0}
 	reelected := NodeStatus{Since: t0.Add(time.Second)}
 	must(t, p.grant(ID{1}, reelected, t0.Add(RestartWithin)))
-}
-
-func TestOnlyALeaderThatKnowsPermitsIsAsked(t *testing.T) {
-	for level, want := range map[state.Level]bool{2: false, 3: true} {
-		var leader peer
-		leader.hello.StateVersion = uint32(level)
-		if got := leader.supportsPermits(); got != want {
-			t.Errorf("state level %d: got %t, want %t", level, got, want)
-		}
-	}
 }
 
 func TestARestartWaitsOnlyForSlowVoters(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,7 +32,6 @@ type pairNode struct {
 	host *memnet.Host
 	stop context.CancelFunc
 	done chan struct{}
-	old  atomic.Bool // it reports and holds like 1.2.0
 
 	right            HoldBasis
 	looked, until    time.Time // the last good look; the end of the grant, or of the lease
@@ -101,7 +99,7 @@ func (s *pairSim) start(i int, found *raft.Configuration) {
 	}
 	c.peers.peers = func() []netip.AddrPort { return []netip.AddrPort{memnet.Addr(1 - i)} }
 	c.peers.report = func() nodeReport {
-		return nodeReport{Timing: c.elector.Timing(), KeepsToHoldTime: true, KeepsToHoldLimit: !n.old.Load(), FallbackEnabled: true, Leased: c.elector.Lease().Valid, Fallback: n.Self.status.load().fallback.pack(time.Now())}
+		return nodeReport{Timing: c.elector.Timing(), FallbackEnabled: true, Leased: c.elector.Lease().Valid, Fallback: n.Self.status.load().fallback.pack(time.Now())}
 	}
 	c.peers.onReport = func(h transport.Hello, o nodeReport) bool {
 		n.peers.record(h, o, time.Now())
@@ -192,9 +190,6 @@ func (s *pairSim) look(i int, now time.Time) {
 	n := s.nodes[i]
 	hb := n.Fallback.Timeout(n.right != HoldsNothing)
 	l, seen := n.core.elector.Lease(), n.Fallback.PeerEvidence()
-	if n.old.Load() {
-		seen.Follows, seen.KeepsToHoldLimit = true, false // neither short time applies
-	}
 	l.Valid = l.Valid && l.Until.Sub(now) > s.hb/8 // it turns into a grant before it ends
 	if n.right != HoldsNothing && now.Sub(n.looked) > seen.HoldLimit(hb) {
 		n.right = HoldsNothing

@@ -13,27 +13,27 @@ import (
 
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
-	"pen/internal/base/wait"
 	"pen/state"
 )
 
 // The state level rises when every member and listed node is alive and reports support for the new
 // level; an unreachable node might come back with an older version. The leader then waits a day,
-// see levelDelayClock, unless the cluster is new or an operator calls RaiseLevel. Afterwards a version
+// see levelDelayClock, unless an operator calls RaiseLevel. Afterwards a version
 // without support for the level is refused at the handshake, and refuses to start on metadata that
 // records it.
 
 // levelRaiser raises the state level, and records it on this node.
 type levelRaiser struct {
-	store    *storage.Store
-	mux      *transport.Mux
-	replica  *replica
-	leaders  *leaderWatch
-	peers    *peerTable
-	peerList *atomic.Pointer[peerList]
-	propose  func(context.Context, state.Command) (state.Result, error)
-	name     string // this node's name
-	log      *slog.Logger
+	store     *storage.Store
+	mux       *transport.Mux
+	replica   *replica
+	leaders   *leaderWatch
+	peers     *peerTable
+	peerList  *atomic.Pointer[peerList]
+	propose   func(context.Context, state.Command) (state.Result, error)
+	withRaise func() ([]state.Op, error) // see Config.WithRaise
+	name      string                     // this node's name
+	log       *slog.Logger
 
 	delay guarded[levelDelayClock]
 }
@@ -53,11 +53,11 @@ func commonLevel(all []peerVersion, newest state.Level) (level state.Level, wait
 	for _, k := range all {
 		switch {
 		case !k.heard:
-			level = 1
+			level = state.BaseLevel
 			waits = append(waits, k.name+" is not heard of")
 		case k.knows < newest:
-			level = min(level, max(k.knows, 1))
-			waits = append(waits, fmt.Sprintf("%s knows up to %d", k.name, max(k.knows, 1)))
+			level = min(level, k.knows)
+			waits = append(waits, fmt.Sprintf("%s knows up to %d", k.name, k.knows))
 		}
 	}
 	return level, waits
@@ -112,7 +112,7 @@ func (l *levelRaiser) raiseIfDue(ctx context.Context, c *raftCore) {
 		return
 	}
 	to, _ := commonLevel(l.peerVersions(c), state.NewestLevel)
-	if to <= v.Level() || l.delay.load().left(v.Level()) > 0 {
+	if to <= state.BaseLevel || l.delay.load().left() > 0 {
 		return
 	}
 	if err := l.proposeLevel(ctx, "leader "+l.peerList.Load().self.Addr.Addr().String(), to); err != nil {
@@ -124,6 +124,13 @@ func (l *levelRaiser) proposeLevel(ctx context.Context, by string, to state.Leve
 	c := state.Command{
 		By:  by,
 		Ops: []state.Op{state.SetLevel{Level: to}, state.Timestamp{Wall: state.At(time.Now())}},
+	}
+	if l.withRaise != nil {
+		more, err := l.withRaise()
+		if err != nil {
+			return err
+		}
+		c.Ops = append(c.Ops, more...)
 	}
 	r, err := l.propose(ctx, c)
 	if err = cmp.Or(err, r.Err); err == nil {
@@ -143,29 +150,10 @@ func (n *Node) RaiseLevel(ctx context.Context, by string) (state.Level, error) {
 		return now, nil
 	}
 	to, waits := commonLevel(n.level.peerVersions(c), state.NewestLevel)
-	if to <= now {
+	if to <= state.BaseLevel {
 		return now, fmt.Errorf("the state stays at level %d until all nodes know a newer one: %s", now, strings.Join(waits, ", "))
 	}
 	return to, n.level.proposeLevel(ctx, by, to)
-}
-
-// RaiseFirstLevel is for a new cluster whose initial settings may have raised the level. It waits until
-// all nodes are heard, and then raises the level to the newest that they support: there is no
-// upgrade to undo, so there is no delay. It retries until that is done, or ctx ends.
-func (n *Node) RaiseFirstLevel(ctx context.Context, by string) {
-	for n.View().Level() < state.NewestLevel {
-		if c := n.core.Load(); c != nil {
-			all := n.level.peerVersions(c)
-			to, _ := commonLevel(all, state.NewestLevel)
-			heard := !slices.ContainsFunc(all, func(p peerVersion) bool { return !p.heard })
-			if heard && (to <= n.View().Level() || n.level.proposeLevel(ctx, by, to) == nil) {
-				return
-			}
-		}
-		if !wait.Sleep(ctx, n.HeartbeatTimeout()) {
-			return
-		}
-	}
 }
 
 // persist records the state level in this node's hello, for the other nodes, and in its
@@ -207,7 +195,7 @@ func (l *levelRaiser) describe(c *raftCore, s *LevelStatus) {
 	var to state.Level
 	to, s.Waits = commonLevel(l.peerVersions(c), state.NewestLevel)
 	if to > s.Now {
-		s.Next, s.Delay = to, int64(l.delay.load().left(s.Now).Seconds())
+		s.Next, s.Delay = to, int64(l.delay.load().left().Seconds())
 	}
 }
 
@@ -227,14 +215,13 @@ const (
 // is unreachable, and is reset by a node that does not support the level.
 type levelDelayClock struct {
 	total time.Duration
-	last  time.Time   // when the clock last advanced; zero: it is not started, or paused
-	to    state.Level // the state level whose delay is being counted; zero: none yet
+	last  time.Time // when the clock last advanced; zero: it is not started, or paused
 }
 
 // advance updates the clock from the nodes' current versions.
 func (c *levelDelayClock) advance(now time.Time, all []peerVersion, level state.Level) {
 	for _, k := range all {
-		if k.heard && max(k.knows, 1) <= level {
+		if k.heard && k.knows <= level {
 			*c = levelDelayClock{}
 			return
 		}
@@ -244,24 +231,14 @@ func (c *levelDelayClock) advance(now time.Time, all []peerVersion, level state.
 		c.last = time.Time{}
 		return
 	}
-	if c.to != 0 && to > c.to { // an upgrade to a still newer state level restarts the delay
-		*c = levelDelayClock{}
-	}
-	c.to = to
 	if !c.last.IsZero() {
 		c.total += now.Sub(c.last)
 	}
 	c.last = now
 }
 
-// left returns the remaining delay. A cluster at level 1 counts as new, with no older version to go
-// back to, and so has no delay.
-func (c levelDelayClock) left(level state.Level) time.Duration {
-	if level <= 1 {
-		return 0
-	}
-	return max(levelDelay-c.total, 0)
-}
+// left returns the remaining delay.
+func (c levelDelayClock) left() time.Duration { return max(levelDelay-c.total, 0) }
 
 // updateDelay advances the clock of the delay before the next state level, and persists it
 // periodically.

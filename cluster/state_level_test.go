@@ -27,13 +27,12 @@ func TestLevelThatAllKnow(t *testing.T) {
 		want  state.Level
 		waits []string
 	}{
-		{"alone", nil, 3, nil},
-		{"all new", []peerVersion{{name: "b", heard: true, knows: 3}, {name: "c", heard: true, knows: 4}}, 3, nil},
-		{"one between", []peerVersion{{name: "b", heard: true, knows: 3}, {name: "c", heard: true, knows: 2}}, 2, []string{"c knows up to 2"}},
-		{"one says nothing of it", []peerVersion{{name: "b", heard: true, knows: 0}}, 1, []string{"b knows up to 1"}},
-		{"one is away", []peerVersion{{name: "b", heard: false, knows: 3}, {name: "c", heard: true, knows: 2}}, 1, []string{"b is not heard of", "c knows up to 2"}},
+		{"alone", nil, 12, nil},
+		{"all new", []peerVersion{{name: "b", heard: true, knows: 12}, {name: "c", heard: true, knows: 13}}, 12, nil},
+		{"one old", []peerVersion{{name: "b", heard: true, knows: 12}, {name: "c", heard: true, knows: 11}}, 11, []string{"c knows up to 11"}},
+		{"one is away", []peerVersion{{name: "b", heard: false, knows: 12}}, 11, []string{"b is not heard of"}},
 	} {
-		got, waits := commonLevel(c.all, 3)
+		got, waits := commonLevel(c.all, 12)
 		if got != c.want || !slices.Equal(waits, c.waits) {
 			t.Errorf("%s: got %d %q, want %d %q", c.name, got, waits, c.want, c.waits)
 		}
@@ -84,6 +83,10 @@ func TestLevelRisesWhenAllAreThere(t *testing.T) {
 			t.Errorf("while one is away: got %+v", s)
 		}
 		last := c.start(2)
+		await(t, "the raise", 20*time.Second, func() bool {
+			to, err := a.RaiseLevel(t.Context(), "operator")
+			return err == nil && to == state.NewestLevel
+		})
 		for i, n := range []*testNode{a, b, last} {
 			await(t, "the newest level", 20*time.Second, func() bool {
 				return n.Status().Level.Now == state.NewestLevel && n.mux.Hello().Level == uint32(state.NewestLevel)
@@ -146,10 +149,6 @@ func TestQuery(t *testing.T) {
 		if _, err := a.Query(t.Context(), "lb7", "this"); err == nil || !strings.Contains(err.Error(), `no member is called "lb7"`) {
 			t.Errorf("got %v", err)
 		}
-		b.mux.UpdateHello(func(h *transport.Hello) { h.Max = 1 })
-		if _, err := a.Query(t.Context(), "lb1", "this"); !errors.Is(err, ErrOldNode) {
-			t.Errorf("got %v, want %v", err, ErrOldNode)
-		}
 	})
 }
 
@@ -176,33 +175,7 @@ func TestLevelDelayCounts(t *testing.T) {
 	} {
 		now = now.Add(step.after)
 		c.advance(now, step.all, state.NewestLevel-1)
-		if got := c.left(state.NewestLevel - 1); got != step.want {
-			t.Errorf("step %d: %v left, want %v", i, got, step.want)
-		}
-	}
-	if got := (levelDelayClock{}).left(1); got != 0 {
-		t.Errorf("a new cluster waits for %v", got)
-	}
-}
-
-// Two upgrades follow each other within a day. The second one can be undone for a whole day, too.
-func TestLevelDelayRestartsForAHigherLevel(t *testing.T) {
-	const level = state.NewestLevel - 2
-	var c levelDelayClock
-	now := time.Now()
-	for i, step := range []struct {
-		after time.Duration
-		knows state.Level
-		want  time.Duration
-	}{
-		{0, level + 1, levelDelay},
-		{23 * time.Hour, level + 1, time.Hour},
-		{time.Minute, level + 2, levelDelay},
-		{time.Hour, level + 2, levelDelay - time.Hour},
-	} {
-		now = now.Add(step.after)
-		c.advance(now, []peerVersion{{name: "b", heard: true, knows: step.knows}}, level)
-		if got := c.left(level); got != step.want {
+		if got := c.left(); got != step.want {
 			t.Errorf("step %d: %v left, want %v", i, got, step.want)
 		}
 	}

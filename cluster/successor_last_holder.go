@@ -57,7 +57,7 @@ func (t *Transfers) markLastHolder(c *raftCore, own ownStatus, others []successi
 			n.Suspended = s.Term >= own.lastHeld.Term &&
 				s.Since.After(own.fallbackEnded) &&
 				t.policy.handedBack.load() != tenure{Node: p.hello.Node, Term: s.Term}
-		case p.state == peerExited, p.DiskStuck, p.heard() && !p.Suspends:
+		case p.state == peerExited, p.DiskStuck, p.heard() && p.Term == 0: // raft has not started there
 		case n.ID == partner, parseID(n.ID) == own.lastHeld.Node:
 			n.Awaited = time.Since(lead.since) < t.reportTime(c, c.elector.ReunionWith(n.ID, MaxSuspension))
 		}

@@ -28,7 +28,7 @@ func (s *Self) SetStanding(now Standing) {
 type tenure struct {
 	Node ID     `json:"node"`
 	Term uint64 `json:"term"`
-	// Addr is the node's cluster address; zero if the tenure was reported by an older version.
+	// Addr is the node's cluster address.
 	Addr netip.AddrPort `json:"addr,omitzero"`
 }
 

@@ -66,8 +66,7 @@ func (n *Node) Transfer(ctx context.Context, to string) error {
 }
 
 // TransferIfPrepared is Transfer, but fails and moves nothing if the leader's Config.BeforeTransfer
-// fails, or the successor is cut off from a draining node. A leader older than 1.4.0 transfers
-// anyway.
+// fails, or the successor is cut off from a draining node.
 func (n *Node) TransferIfPrepared(ctx context.Context, to string) error {
 	return n.transfer(ctx, to, forwardedRequest{Transfer: true, IfPrepared: true})
 }

@@ -22,41 +22,6 @@ func TestREADMELinksToEveryPage(t *testing.T) {
 	}
 }
 
-// Without drain_timeout, which the edition implies, restarting the holder loses requests. It has no
-// effect with announce.
-func TestClusterExamplesHaveDrainTimeout(t *testing.T) {
-	check := func(file, text string) {
-		has := func(keyword string) bool { return strings.Contains("\n"+text, "\n"+keyword+" ") }
-		if has("peers") && has("vip") && !has("announce") && !strings.Contains(text, "drain_timeout ") && !strings.Contains(text, config.Edition) {
-			t.Errorf("%s: this example lacks drain_timeout:\n%s", file, text)
-		}
-	}
-	for _, page := range pagesAndManuals(t) {
-		parts, head := sections(read(t, page)), ""
-		if page == "recipes.md" { // its head has the pen.conf of all
-			head, parts = parts[0], parts[1:]
-		}
-		for _, text := range parts {
-			check(page, head+text)
-		}
-	}
-	for _, file := range projectFiles(t, ".conf") {
-		text := read(t, "../"+file)
-		if strings.Contains(text, "\nstored_config\n") {
-			text += read(t, "../deploy/examples/site.conf")
-		}
-		check(file, text)
-	}
-}
-
-func TestEveryRecipeHasTheEdition(t *testing.T) {
-	for _, text := range sections(read(t, "recipes.md"))[1:] {
-		if _, site := examplesByFile(text); len(site) != 1 || !strings.HasPrefix(site[0], config.Edition+"\n") {
-			t.Errorf("want one site.conf that begins with the edition in\n%s", text)
-		}
-	}
-}
-
 // TestEveryLineOfAnExampleActs checks each example that has a listener, with its section's lines for
 // pen.conf. Parts of a file are checked as if it had the edition.
 func TestEveryLineOfAnExampleActs(t *testing.T) {
@@ -67,7 +32,7 @@ func TestEveryLineOfAnExampleActs(t *testing.T) {
 		for _, text := range sections(read(t, page)) {
 			own, site := examplesByFile(text)
 			for _, example := range slices.DeleteFunc(site, func(e string) bool { return !strings.Contains("\n"+e, "\nlisten ") }) {
-				statements, err := config.ParseReader(page, strings.NewReader(config.Edition+"\n"+cluster+strings.Join(own, "")+example))
+				statements, err := config.ParseReader(page, strings.NewReader(cluster+strings.Join(own, "")+example))
 				if err != nil {
 					t.Fatal(err)
 				}

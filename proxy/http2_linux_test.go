@@ -76,19 +76,16 @@ func (b browser) gets(url, want string, header ...string) {
 func TestALPN(t *testing.T) {
 	s := newSafe(t, Options{}, startServer(t, loopback, echo))
 	for _, c := range []struct {
-		level              state.Level
 		http               bool
 		set, offered, want string
 	}{
-		{2, true, "", "h2", ""},
-		{3, true, "", "http/1.1 h2", "h2"},
-		{3, true, "", "http/1.1", "http/1.1"},
-		{3, true, "", "http/1.0", ""},
-		{3, true, "http/1.1", "h2 http/1.1", "http/1.1"},
-		{3, false, "", "h2", ""},
-		{3, false, "h2", "h2", "h2"},
+		{true, "", "http/1.1 h2", "h2"},
+		{true, "", "http/1.1", "http/1.1"},
+		{true, "", "http/1.0", ""},
+		{true, "http/1.1", "h2 http/1.1", "http/1.1"},
+		{false, "", "h2", ""},
+		{false, "h2", "h2", "h2"},
 	} {
-		s.apply(state.SetLevel{Level: c.level})
 		s.set(state.OptHTTP, state.Bool(c.http))
 		s.text(state.OptALPN, c.set)
 		conn := s.connect(&tls.Config{InsecureSkipVerify: true, NextProtos: strings.Fields(c.offered)})

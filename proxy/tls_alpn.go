@@ -10,14 +10,13 @@ import (
 
 var httpProtocols = []string{http2.Protocol, "http/1.1"}
 
-// clientProtocols returns the ALPN protocols offered to clients. HTTP/2 is offered by default only
-// at a state level at which an operator can turn it off.
-func clientProtocols(settings *state.Settings, level state.Level) []string {
+// clientProtocols returns the ALPN protocols offered to clients.
+func clientProtocols(settings *state.Settings) []string {
 	switch {
 	case settings.Dummy:
 	case settings.ALPN != "":
 		return strings.Split(settings.ALPN, ",")
-	case settings.HTTP.Heads && level >= 3:
+	case settings.HTTP.Heads:
 		return httpProtocols
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// RemoveACLEntry removes every copy of an entry from a list, from level 5 on. It is no error if the
+// RemoveACLEntry removes every copy of an entry from a list. It is no error if the
 // list has no such entry.
 //
 // An empty list permits everybody, and a missing list denies everybody. Removing a list's only entry

@@ -20,13 +20,12 @@ const (
 	maxSealedKey    = 2 << 10  // bytes
 )
 
-// ACME holds the global settings for ordering certificates, from level 4 on.
+// ACME holds the global settings for ordering certificates.
 type ACME struct {
 	Account string // the contact's mail address; empty: the CA's terms are not accepted
 	Server  string // URL of the CA's directory; empty: DefaultACMEServer
 	CAFile  string // CAs for verifying the ACME server; empty: the system's
 
-	// The following fields exist from level 7 on.
 	EABFile    string // credentials for external account binding; empty: none
 	DNS        DNSProvider
 	DNSKeyFile string // the TSIG key for DNS.Host
@@ -126,7 +125,7 @@ type Certificate struct {
 	Retry    Time // when the certificate may be requested again, unless the ACME settings change
 	Error    string
 
-	TXT ChallengeTXT // the dns-01 record of the current or an earlier ACME order; from level 7 on
+	TXT ChallengeTXT // the dns-01 record of the current or an earlier ACME order
 }
 
 // PutCertificate replaces a certificate record, or removes it if Version is 0. It takes effect only if

@@ -30,12 +30,6 @@ func TestPutCertificate(t *testing.T) {
 	}
 }
 
-func TestCertificatesNeedLevel4(t *testing.T) {
-	if r := New().Apply(Command{Ops: []Op{SetLevel{3}, PutCertificate{0, Certificate{Name: "a.test", Version: 1}}}}); r.Err == nil {
-		t.Error("a state of level 3 has taken a certificate")
-	}
-}
-
 func TestCertificatesAreInSnapshotsAndNotInSettings(t *testing.T) {
 	want := []Certificate{{Name: ACMEAccount, Version: 1, Key: []byte("account")}, {
 		Name: "a.test", Version: 2, Chain: []byte("chain"), Key: []byte("key"), Server: "server", Issued: 3, Expires: 4, Renew: 5,

@@ -11,7 +11,7 @@ import (
 // MaxBans bounds the bans that are in force at once.
 const MaxBans = 10_000
 
-// Ban denies the clients in a prefix access to all services, from level 5 on. It is not a setting:
+// Ban denies the clients in a prefix access to all services. It is not a setting:
 // configuration files neither make nor lift a ban.
 type Ban struct {
 	Prefix netip.Prefix // masked and unmapped

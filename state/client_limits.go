@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// ClientLimits are the per-client limits of a service, from level 3 on. Each node counts
+// ClientLimits are the per-client limits of a service. Each node counts
 // separately.
 type ClientLimits struct {
 	ConnMax int           // one client's connections at once; 0: no limit
@@ -15,7 +15,7 @@ type ClientLimits struct {
 	Prefix  PrefixLengths // addresses that share a prefix of this length count as one client
 	Exempt  List          // clients exempt from the per-client limits; Numbered(NoList): none
 
-	Requests RequestRate // one client's rate of HTTP requests; from state level 7 on
+	Requests RequestRate // one client's rate of HTTP requests
 }
 
 // Any reports whether a client's connections are limited in number or rate.

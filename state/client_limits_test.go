@@ -41,13 +41,7 @@ func TestClientLimitsAndQueue(t *testing.T) {
 		{OptQueueTimeout, Int(500), "500"},
 		{OptQueueTimeout, Int(0), ""},
 	} {
-		o, level := Set{"", c.option, c.value}, Level(3)
-		if c.option == OptRequestRate || c.option == OptClientFrom {
-			level = 7
-		}
-		if got := RequiredLevel([]Op{o}); got != level {
-			t.Errorf("%v needs level %d, want %d", c.option, got, level)
-		}
+		o := Set{"", c.option, c.value}
 		before := m.View().Services[0].Get(c.option)
 		err := m.Apply(Command{Ops: []Op{o}}).Err
 		got := m.View().Services[0].Get(c.option)

@@ -107,7 +107,7 @@ func TestDiscoveredServersAreNoSettings(t *testing.T) {
 		if d := Diff(base, have); len(d) > 0 {
 			t.Fatalf("differs from its file: %v", d)
 		}
-		if r := m.Apply(Command{Ops: Merge(base, want, have, 4)}); r.Err != nil {
+		if r := m.Apply(Command{Ops: Merge(base, want, have)}); r.Err != nil {
 			t.Fatal(r.Err)
 		}
 		s := m.View().Service("")

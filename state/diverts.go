@@ -21,7 +21,7 @@ type Condition struct {
 	Text    string // what a line of Header must contain, in either letter case; empty: anything
 }
 
-// Divert is a `divert` line, from level 11 on. It sends the requests that meet its condition to another
+// Divert is a `divert` line. It sends the requests that meet its condition to another
 // service, instead of the listening service's own servers.
 type Divert struct {
 	Condition

@@ -4,7 +4,7 @@ import "testing"
 
 func TestEveryOptionHasALevelAndEngines(t *testing.T) {
 	for _, o := range Options() {
-		if r := options[o]; r.level < 1 || r.level > NewestLevel || r.engines == 0 {
+		if r := options[o]; r.level > NewestLevel || r.engines == 0 {
 			t.Errorf("%v: level %d, engines %03b", o, r.level, r.engines)
 		}
 	}

@@ -67,10 +67,10 @@ func TestHeaderRulesAreMergedByHeader(t *testing.T) {
 	base := withRules(t, "set Same a", "add Changed a", "set Deleted a")
 	file := withRules(t, "set Same a", "add Changed b", "add Changed a", "add New a")
 	have := withRules(t, "set Same typed", "add Changed a", "set Deleted a", "add New typed", "set Typed a")
-	ops := Merge(base, file, have, NewestLevel)
+	ops := Merge(base, file, have)
 	got, err := have.Preview(Command{Ops: ops})
-	if err != nil || RequiredLevel(ops) != 4 {
-		t.Fatalf("%v: level %d, %v; want level 4", ops, RequiredLevel(ops), err)
+	if err != nil {
+		t.Fatalf("%v: %v", ops, err)
 	}
 	want := withRules(t, "set Same typed", "add Changed b", "add Changed a", "add New a", "set Typed a")
 	if d := cmp.Diff(want.Services[0].Headers, got.Services[0].Headers); d != "" {

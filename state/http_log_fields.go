@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// HTTPLogFields is a set of the optional fields of http_log, from level 9 on.
+// HTTPLogFields is a set of the optional fields of http_log.
 type HTTPLogFields uint8
 
 // The optional fields of the HTTP log.

@@ -15,10 +15,6 @@ func TestNothingNewBeforeItsLevel(t *testing.T) {
 	if v := m.View(); v.Level() != 1 || len(v.Changes()) != 0 {
 		t.Errorf("a new state: got level %d and %d changes, want 1 and none", v.Level(), len(v.Changes()))
 	}
-	r := m.Apply(Command{Ops: []Op{SetClients{}}})
-	if want := "state level 2, and the state is at 1"; r.Err == nil || !strings.Contains(r.Err.Error(), want) {
-		t.Errorf("got %v, want %q", r.Err, want)
-	}
 	// As the first version wrote it: nothing follows the services.
 	c := &coder{}
 	h := newSnapshotHead(m.View())
@@ -38,7 +34,7 @@ func TestNothingNewBeforeItsLevel(t *testing.T) {
 			t.Errorf("after %d: got level %d, want 2: it never goes down", level, got)
 		}
 	}
-	r = m.Apply(Command{Ops: []Op{SetLevel{NewestLevel + 1}}})
+	r := m.Apply(Command{Ops: []Op{SetLevel{NewestLevel + 1}}})
 	if want := fmt.Sprintf("this program knows up to %d; install a newer one", NewestLevel); r.Err == nil || !strings.Contains(r.Err.Error(), want) {
 		t.Errorf("got %v, want %q", r.Err, want)
 	}
@@ -186,20 +182,5 @@ func TestSetClients(t *testing.T) {
 	}
 	if n := bare.View().Services[0].Clients().Len(); n != 0 || len(Diff(m.View(), bare.View())) != 0 {
 		t.Errorf("settings alone have %d clients and differ by %v", n, Diff(m.View(), bare.View()))
-	}
-}
-
-// TestEveryOptionHasItsLevel: the levels that were released are closed, so an option that is added
-// later can not pass for one that their nodes know.
-func TestEveryOptionHasItsLevel(t *testing.T) {
-	lastOf := []Option{1: OptDrainTimeout, 2: OptTarpitList, 3: OptACMEDir, 4: OptSurvive, 5: OptWeightedRoundRobin, 6: OptHealthFastInterval, 7: OptTLSCRLFile, 8: OptTLSCRLFile, 9: OptHTTPLogFields, 10: OptErrorPage504}
-	for _, o := range Options() {
-		want := Level(1)
-		for int(want) < len(lastOf) && o > lastOf[want] {
-			want++
-		}
-		if got := options[o].level; got != want || got > NewestLevel {
-			t.Errorf("%v: got level %d, want %d, of %d that are known", o, got, want, NewestLevel)
-		}
 	}
 }

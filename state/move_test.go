@@ -48,7 +48,4 @@ func TestMove(t *testing.T) {
 			t.Errorf("%s: the client has %+v, %v; want server 0 as before", c.name, e, ok)
 		}
 	}
-	if r := New().Apply(Command{Ops: []Op{UpdateServerIP{"", 0, named, b}}}); r.Err == nil || !strings.Contains(r.Err.Error(), "state level 2") {
-		t.Errorf("at level 1: got %v", r.Err)
-	}
 }

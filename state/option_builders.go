@@ -105,9 +105,8 @@ func enumOption[T ~uint8](name string, field func(optionTarget) *T, words ...str
 	}
 }
 
-// row completes an option with the state level that introduced it and the engines that honour it.
-func row(l Level, e Engine, o option) option {
-	o.level = l
+// row completes an option with the engines that honour it.
+func row(e Engine, o option) option {
 	o.engines = e
 	return o
 }
@@ -190,4 +189,10 @@ func parseSource(text string) (netip.Addr, error) {
 	}
 	a, err := netip.ParseAddr(text)
 	return a.Unmap(), err
+}
+
+// since completes an option that is newer than BaseLevel with the level that has introduced it.
+func since(l Level, o option) option {
+	o.level = l
+	return o
 }

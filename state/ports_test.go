@@ -125,17 +125,11 @@ func TestMergeTakesPortAndFlagFromOneSide(t *testing.T) {
 		"a command's server follows the file's listener": {view(21, "99"), view(22, "99"), view(21, "99", serverOnPort(0, 21, true)), "22*"},
 		"a command has removed the further ports":        {view(21, "99"), view(21, "99", serverOnPort(0, 21, true)), view(21, ""), "21"},
 	} {
-		merged, err := c.have.Preview(Command{Ops: Merge(c.base, c.want, c.have, NewestLevel)})
+		merged, err := c.have.Preview(Command{Ops: Merge(c.base, c.want, c.have)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		same(t, name, portsOfServers(merged), c.ports)
-	}
-}
-
-func TestSeveralPortsNeedLevel9(t *testing.T) {
-	for _, o := range []Op{listenOps(21, "99")[1], serverOnPort(0, 21, true), SetDiscovery{Discovery: Discovery{SamePort: true}}} {
-		same(t, o.String(), RequiredLevel([]Op{o}), Level(9))
 	}
 }
 

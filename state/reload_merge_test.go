@@ -34,10 +34,10 @@ func TestMergeOfRandomViews(t *testing.T) {
 			t.Fatalf("all is there, but: %v", ops)
 		}
 		for _, level := range []Level{5, 6} {
-			if _, err := have.Preview(Command{Ops: Merge(base, want, have, level)}); err != nil {
+			if _, err := have.Preview(Command{Ops: Merge(base, want, have)}); err != nil {
 				t.Fatalf("level %d: the operations do not fit: %v", level, err)
 			}
-			if ops := Merge(have, have, have, level); len(ops) > 0 {
+			if ops := Merge(have, have, have); len(ops) > 0 {
 				t.Fatalf("level %d: nothing changed, but: %v", level, ops)
 			}
 		}
@@ -105,7 +105,7 @@ func TestMergeKeepsWhatWasChangedElsewhere(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			view := func(ops []Op) *View { return must(New().View().Preview(Command{Ops: slices.Concat(base, ops)})) }
 			have := view(c.hand)
-			got, err := have.Preview(Command{Ops: Merge(view(nil), view(c.file), have, NewestLevel)})
+			got, err := have.Preview(Command{Ops: Merge(view(nil), view(c.file), have)})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -16,12 +16,6 @@ const (
 	maxRevisionBytes = 2 << 20 // bytes of Revision.Contents
 )
 
-// RevisionLevel is the state level that revisions need.
-const RevisionLevel Level = 6
-
-// RenewalLevel is the state level that Revision.Renewal needs.
-const RenewalLevel Level = 8
-
 // A Revision is one version of the configuration that the cluster keeps. The state does not interpret
 // its contents, and they appear neither in the text of operations nor in the audit log.
 type Revision struct {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Numbers gives the number of each slot of a service, from level 6 on. Operators write and read
+// Numbers gives the number of each slot of a service. Operators write and read
 // numbers. Operations, clients, cookies and connections refer to slots, so they stay with a server
 // that a file renumbers.
 //
@@ -129,7 +129,7 @@ func (v *View) withNumber(o Op) Op {
 	return o
 }
 
-// IfVacant makes a command conditional on a slot having no server, from level 6 on. Two commands that
+// IfVacant makes a command conditional on a slot having no server. Two commands that
 // add a server at the same time would otherwise choose the same slot.
 type IfVacant struct {
 	Service string

@@ -82,24 +82,6 @@ func TestOutStaysWithTheName(t *testing.T) {
 	}
 }
 
-func TestWhatLevel3Needs(t *testing.T) {
-	for _, c := range []struct {
-		op   Op
-		want Level
-	}{
-		{Set{"", OptConnMax, Int(0)}, 3},
-		{Set{"", OptConnMax, Int(500)}, 1},
-		{SetServer{"", 0, FieldOutUntil, Server{OutUntil: 5}}, 3},
-		{SetServer{"", 0, FieldName, Server{Name: "www1"}}, 3},
-		{SetServer{"", 0, FieldBackup, Server{Backup: BackupOn}}, 5},
-		{SetServer{"", 0, FieldFailedAt, Server{FailedAt: 5}}, 1},
-	} {
-		if got := RequiredLevel([]Op{c.op}); got != c.want {
-			t.Errorf("%v needs level %d, want %d", c.op, got, c.want)
-		}
-	}
-}
-
 // TestOutForGood: without an end, also where it was said before the level rose.
 func TestOutForGood(t *testing.T) {
 	m := outState(t, 2)

@@ -7,9 +7,6 @@ import (
 
 func TestTicketKeys(t *testing.T) {
 	m := New()
-	if r := m.Apply(Command{Ops: []Op{RotateTickets{}}}); r.Err == nil || !strings.Contains(r.Err.Error(), "state level 2") {
-		t.Errorf("before level 2: got %v", r.Err)
-	}
 	rotate := func(was Time, key byte) {
 		t.Helper()
 		if r := m.Apply(Command{Time: 1000, Ops: []Op{SetLevel{2}, RotateTickets{was, [32]byte{key}}}}); r.Err != nil {
@@ -44,21 +41,6 @@ func TestTicketKeys(t *testing.T) {
 			if _, ok := o.(RotateTickets); ok {
 				t.Error("the record of changes has a key")
 			}
-		}
-	}
-}
-
-func TestWhatTLSNeeds(t *testing.T) {
-	for _, c := range []struct {
-		op   Op
-		want Level
-	}{
-		{Set{"", OptTimeout, Int(1)}, 1},
-		{Set{"", OptTLSCertificate, Text("/a")}, 2},
-		{RotateTickets{}, 2},
-	} {
-		if got := RequiredLevel([]Op{AddService{"a"}, c.op}); got != c.want {
-			t.Errorf("%v needs %d, want %d", c.op, got, c.want)
 		}
 	}
 }

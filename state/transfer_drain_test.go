@@ -10,14 +10,10 @@ func TestTransferDrainIsAnHourUnlessSet(t *testing.T) {
 	if got := New().View().Global.TransferDrainTime(); got != time.Hour {
 		t.Errorf("a new state has %v, want an hour", got)
 	}
-	for seconds, level := range map[int]Level{0: 4, 7: 4, DefaultTransferDrain: 1, MaxTransferDrain: 4} {
+	for _, seconds := range []int{0, 7, DefaultTransferDrain, MaxTransferDrain} {
 		m := New()
 		if r := m.Apply(Command{Ops: []Op{Set{Option: OptTransferDrain, Value: Int(seconds)}}}); r.Err != nil {
 			t.Fatal(r.Err)
-		}
-		// A file that states the default must be usable beside older nodes.
-		if got := RequiredLevel(Ops(m.View())); got != level {
-			t.Errorf("transfer_drain %d: got level %d, want %d", seconds, got, level)
 		}
 		var b bytes.Buffer
 		if _, err := m.Snapshot().WriteSettings(&b); err != nil {

@@ -88,7 +88,7 @@ func TestQuitKey(t *testing.T) {
 }
 
 func TestFirstByteOfAFastServer(t *testing.T) {
-	for want, s := range map[string]facts.Server{"-": {}, "<1 ms": {FirstByteUS: 300}, "3 ms": {FirstByte: 3}} {
+	for want, s := range map[string]facts.Server{"-": {}, "<1 ms": {FirstByteUS: 300}, "3 ms": {FirstByte: 3, FirstByteUS: 3000}} {
 		if got := firstByte(&s); got != want {
 			t.Errorf("%+v: got %q, want %q", s, got, want)
 		}

@@ -5,7 +5,6 @@ pen:
     pen3: {ansible_host: 10.0.0.13}
   vars:
     pen_vip: 10.0.0.10/24
-    pen_edition: "2027.1"
     pen_listen: 80
     pen_servers:
       - web1 10.0.1.1:80

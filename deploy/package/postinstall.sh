@@ -66,13 +66,8 @@ upgrade() {
 	elif [ $? != 1 ]; then # no refusal, so nothing is known of this node
 		say "no answer to the upgrade, and nothing is restarted: $answer" \
 			"say upgrade on its control port, or when it can be spared: systemctl restart $unit"
-	elif /usr/bin/penctl $socket help 2>/dev/null | grep -qw upgrade; then
-		say "the old program runs on: $answer"
-	elif /usr/bin/penctl $socket cluster >/dev/null 2>&1 || [ $? != 1 ]; then
-		say "the old program runs on, for the other nodes may be restarting as well. When they are ready:" \
-			"systemctl restart $unit"
 	else
-		systemctl try-restart "$unit.service" || say "the service did not start again: systemctl status $unit"
+		say "the old program runs on: $answer"
 	fi
 }
 

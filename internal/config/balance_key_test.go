@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"pen/state"
 )
 
 func TestAKeyIsPartOfTheMethod(t *testing.T) {
@@ -28,12 +26,6 @@ func TestAKeyIsPartOfTheMethod(t *testing.T) {
 		equal(t, lines, []string{balanceOf(s), stickyOf(s)}, []string{want, "cookie a"})
 		written := plan(t, read(t, write(t, p.View, Local{})))
 		equal(t, lines+", written and read", written.View.Service("").Settings == *s, true)
-	}
-}
-
-func TestOnlyAKeyNeedsLevel10(t *testing.T) {
-	for lines, want := range map[string]bool{"balance hash path": true, "balance hash\nno hash\nbalance leastconn": false} {
-		equal(t, lines, state.RequiredLevel(plan(t, read(t, lines)).Ops) >= 10, want)
 	}
 }
 

@@ -44,8 +44,8 @@ type Checker struct {
 	ResolveTimeout time.Duration // timeout for all DNS lookups together; 0: 12 seconds
 	// Machine returns the problems that depend on this machine; nil: not checked. It is called last.
 	Machine func(*Plan, Faults) []Problem
-	// Starting is set if a start or an upgrade depends on the result. Findings that are errors only under
-	// an edition are then warnings, because a node that stays down protects nobody.
+	// Starting is set if a start or an upgrade depends on the result. Access and TLS lines without
+	// effect are then warnings, because a node that stays down protects nobody.
 	Starting bool
 }
 

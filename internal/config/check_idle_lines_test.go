@@ -154,7 +154,7 @@ func TestLinesThatCannotAct(t *testing.T) {
 		{plain + "route */app site; route a.test site; " + site + "route b.test/admin closed; " + closed, "", false},
 		{plain + "route a.test site; " + site + "route * closed; route a.test site; " + closed, "", false},
 	} {
-		got, report := findingsOf(t, Checker{}, c.text)
+		got, report := findingsOf(t, Checker{Starting: true}, c.text)
 		if c.want == "" && got != nil || c.want != "" && (len(got) == 0 || !strings.HasPrefix(got[0], c.want)) || !report.OK() {
 			t.Errorf("%s:\ngot  %q\nwant %q as a warning", c.text, got, c.want)
 		}
@@ -164,18 +164,15 @@ func TestLinesThatCannotAct(t *testing.T) {
 		if strings.HasPrefix(c.text, generated) {
 			continue
 		}
-		if got, report := findingsOf(t, Checker{}, Edition+"; "+c.text); report.OK() == c.guards {
-			t.Errorf("%s: with the edition got %q, want an error: %t", c.text, got, c.guards)
-		}
-		if got, report := findingsOf(t, Checker{Starting: true}, Edition+"; "+c.text); !report.OK() {
-			t.Errorf("%s: a start is refused: %q", c.text, got)
+		if got, report := findingsOf(t, Checker{}, c.text); report.OK() == c.guards {
+			t.Errorf("%s: got %q, want an error: %t", c.text, got, c.guards)
 		}
 	}
 }
 
 func TestAParkedServiceOnlyGetsWarnings(t *testing.T) {
 	const (
-		office = Edition + "; acl office permit 10.9.0.0/16; "
+		office = "acl office permit 10.9.0.0/16; "
 		live   = "service front; listen 80; http; route * blue; service blue; server a 10.0.0.1:80; "
 		green  = "service green; server a 10.0.0.2:80; "
 	)

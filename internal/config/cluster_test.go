@@ -86,7 +86,7 @@ func readAs(t *testing.T, name, text string) []Statement {
 func TestWordsOfAClusterAsOptions(t *testing.T) {
 	ops, line, local := started(t, "--cluster", "shop", "--cluster-key=k", "--peers", "10.0.0.1,10.0.0.2:8000:prio=-1", "--vip", "10.0.0.10/24",
 		"--vip", "10.0.1.10/16 dev eth0", "--timing=vm", "--preempt", "never", "80", "10.0.9.1:80")
-	if want := "hash on\nlisten 80\nserver 0 address 10.0.9.1 port 80 max 0 hard 0 weight 0 prio 0\n"; ops != want {
+	if want := "hash machine\nlisten 80\nserver 0 address 10.0.9.1 port 80 max 0 hard 0 weight 0 prio 0\n"; ops != want {
 		t.Errorf("got %q, want %q", ops, want)
 	}
 	equal(t, "membership", local.Membership, Membership{
@@ -226,8 +226,8 @@ func TestAClusterChoosesByHash(t *testing.T) {
 		conf string
 		want state.Hash
 	}{
-		{"", state.HashOn},
-		{"timeout 4\n", state.HashOn},
+		{"", state.HashMachine},
+		{"timeout 4\n", state.HashMachine},
 		{"hash\n", state.HashOn},
 		{"hash compat\n", state.HashCompat},
 		{"hash machine\n", state.HashMachine},
@@ -235,10 +235,10 @@ func TestAClusterChoosesByHash(t *testing.T) {
 		{"roundrobin\n", state.HashOff},
 		{"weight\n", state.HashOff},
 		{"prio\n", state.HashOff},
-		{"no prio\nno weight\n", state.HashOn},
-		{"prio\nno prio\n", state.HashOn},
-		{"service other\nprio\n", state.HashOn},
-		{"no service default\n", state.HashOn},
+		{"no prio\nno weight\n", state.HashMachine},
+		{"prio\nno prio\n", state.HashMachine},
+		{"service other\nprio\n", state.HashMachine},
+		{"no service default\n", state.HashMachine},
 		{"no service default\nno hash\n", state.HashOff},
 	} {
 		p := plan(t, read(t, c.conf+"cluster shop\n"))
@@ -254,7 +254,7 @@ func TestAClusterChoosesByHash(t *testing.T) {
 		}
 	}
 	p := plan(t, read(t, "cluster shop\nservice web\nlisten 80\nservice mail\nlisten 25\nweight\n"))
-	if web, mail := p.View.Service("web").Hash, p.View.Service("mail").Hash; web != state.HashOn || mail != state.HashOff {
+	if web, mail := p.View.Service("web").Hash, p.View.Service("mail").Hash; web != state.HashMachine || mail != state.HashOff {
 		t.Errorf("got %v and %v", web, mail)
 	}
 }
@@ -269,7 +269,7 @@ func TestServicesThatAreThereKeepTheirFirstChoice(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for name, want := range map[string]state.Hash{"default": state.HashOff, "web": state.HashOff, "new": state.HashOn, "odd": state.HashOff} {
+		for name, want := range map[string]state.Hash{"default": state.HashOff, "web": state.HashOff, "new": state.HashMachine, "odd": state.HashOff} {
 			if hash := got.View.Service(name).Hash; hash != want {
 				t.Errorf("%+v: %s: got %v, want %v", mode, name, hash, want)
 			}
@@ -286,9 +286,9 @@ func TestAServiceAddedByCommandChoosesAsTheClusterDoes(t *testing.T) {
 		want  string
 	}{
 		{Local{}, "service web", "service web\nservice web conn_max auto\nservice web clients_max 100000\n"},
-		{plan(t, read(t, shop)).Local, "service web", "service web\nservice web hash on\nservice web clients_max 100000\n"},
+		{plan(t, read(t, shop)).Local, "service web", "service web\nservice web hash machine\nservice web conn_max auto\nservice web clients_max 100000\n"},
 		{plan(t, read(t, shop)).Local, "service default", "service default\n"},
-		{plan(t, read(t, shop)).Local, "no service default", "no service default\nhash on\nclients_max 100000\n"},
+		{plan(t, read(t, shop)).Local, "no service default", "no service default\nhash machine\nconn_max auto\nclients_max 100000\n"},
 	} {
 		p.Local = c.local
 		s, reply := ParseControl(c.line)

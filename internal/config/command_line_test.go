@@ -20,7 +20,7 @@ func started(t *testing.T, args ...string) (string, *CommandLine, Local) {
 	if err != nil {
 		t.Fatalf("%q: %v", args, err)
 	}
-	return ops(p.Ops), line, p.Local
+	return ops(p.Ops[:len(p.Ops)-len(p.Implied)]), line, p.Local
 }
 
 func TestOptionsOfTheOriginal(t *testing.T) {

@@ -288,9 +288,9 @@ func TestServerPairs(t *testing.T) {
 		{"server 2 port http", "server 2 port 80\n"},
 		{"server 2 address /run/x port 80", "server 2 address /run/x port 1\n"},
 		{"server 2 address www6", "server 2 address www6\n"},
-		{"server 2 blacklist 0", "server 2 mark 0\n"},
-		{"server 2 blacklist 40", fmt.Sprintf("server 2 mark %d\n", state.At(noon)+10_000)},
-		{"server 2 blacklist 10", fmt.Sprintf("server 2 mark %d\n", state.At(noon)-20_000)},
+		{"server 2 blacklist 0", "server 2 mark 0 out_until 0\n"},
+		{"server 2 blacklist 40", fmt.Sprintf("server 2 out_until %d\n", state.At(noon)+40_000)},
+		{"server 2 blacklist 10", fmt.Sprintf("server 2 out_until %d\n", state.At(noon)+10_000)},
 	} {
 		s, reply := ParseControl(c.ask)
 		if reply != nil {

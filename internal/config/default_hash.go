@@ -8,17 +8,15 @@ import (
 
 // defaultHash turns hashing on by default for the services of a cluster. If a node dies before a
 // new client's affinity is replicated, the client is assigned again, and only a hash gives it the
-// same server on every node. The default is `hash machine` if the state level allows it. A new
-// node's state gets `hash`, and Plan.DefaultLimits upgrades that.
+// same server on every node.
 type defaultHash struct {
 	clustered bool
-	level     state.Level
 	explicit  map[string]bool // services for which the statements choose otherwise
 	stated    map[string]bool // services with a `hash` or `balance` line
 }
 
-func newDefaultHash(clustered bool, level state.Level, statements []Statement) defaultHash {
-	d := defaultHash{clustered, level, map[string]bool{}, map[string]bool{}}
+func newDefaultHash(clustered bool, statements []Statement) defaultHash {
+	d := defaultHash{clustered, map[string]bool{}, map[string]bool{}}
 	if !clustered {
 		return d
 	}
@@ -45,13 +43,10 @@ func newDefaultHash(clustered bool, level state.Level, statements []Statement) d
 
 // of returns the default hash of a service.
 func (d defaultHash) of(service string) state.Hash {
-	switch {
-	case !d.clustered || d.explicit[service]:
+	if !d.clustered || d.explicit[service] {
 		return state.HashOff
-	case state.RequiredLevel([]state.Op{hashMachine(service)}) <= d.level:
-		return state.HashMachine
 	}
-	return state.HashOn
+	return state.HashMachine
 }
 
 // opsFor returns the operation that sets the default hash of a new service, if it needs one.
@@ -60,10 +55,6 @@ func (d defaultHash) opsFor(service string) []state.Op {
 		return nil
 	}
 	return []state.Op{state.Set{Service: service, Option: state.OptHash, Value: state.Int(int(d.of(service)))}}
-}
-
-func hashMachine(service string) state.Set {
-	return state.Set{Service: service, Option: state.OptHash, Value: state.Int(int(state.HashMachine))}
 }
 
 // insertInto inserts the default hash after each operation that creates or resets a service.

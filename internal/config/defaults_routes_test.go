@@ -37,12 +37,6 @@ http
 			equal(t, name, routeLines(p.View.Service(name)), want)
 		}
 	}
-	if got := FirstDefaultRoute(read(t, text)); got == nil || got.Pos.Line != 4 {
-		t.Errorf("the first route of defaults is %v, want line 4", got)
-	}
-	if got := FirstDefaultRoute(read(t, "route * default\n")); got != nil {
-		t.Errorf("a service's own route counts as a default: %v", got)
-	}
 }
 
 func TestCheckOfDefaultRoutes(t *testing.T) {

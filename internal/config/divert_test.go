@@ -20,9 +20,6 @@ divert header x-canary other
 	if ops := state.Diff(p.View, planned(t, writtenPlan(t, p)).View); len(ops) > 0 {
 		t.Errorf("written and read, it differs by %v", ops)
 	}
-	if got := state.RequiredLevel(p.Ops); got != 11 {
-		t.Errorf("got level %d, want 11", got)
-	}
 }
 
 func TestDiffShowsAnotherOrderOfDivertLines(t *testing.T) {

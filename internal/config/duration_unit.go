@@ -12,8 +12,7 @@ func (r *parser) convertUnit(what string, a Arg, v *Value) bool {
 	unit, units := time.Second, "seconds"
 	switch {
 	case a.Name == "N/SECONDS":
-		plain := rateInSeconds(v.Text)
-		v.Text, r.newForm = plain, r.newForm || plain != v.Text
+		v.Text = rateInSeconds(v.Text)
 		return true
 	case a.Name == "MINUTES":
 		unit, units = time.Minute, "minutes"
@@ -37,7 +36,6 @@ func (r *parser) convertUnit(what string, a Arg, v *Value) bool {
 		r.fail(v.Column, what+" is in "+units, a.want(), "")
 	default:
 		v.Text = strconv.FormatFloat(float64(d)/float64(unit), 'f', -1, 64)
-		r.newForm = true
 		return true
 	}
 	return false

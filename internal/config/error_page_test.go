@@ -25,17 +25,6 @@ func TestEachStatusHasItsPage(t *testing.T) {
 	equal(t, "public files", planned(t, allPages).Local.PublicFiles, []string{"/a", "/b", "/c"})
 }
 
-func TestOnlyNewPagesNeedLevel10(t *testing.T) {
-	clearing := read(t, "no error_page\n")[0]
-	for text, want := range map[string]state.Level{"error_page 503 /b": 3, "error_page 502 /a": 10, "error_page 504 /c": 10} {
-		view := planned(t, text).View
-		ops, err := clearing.Ops(t.Context(), nil, view, noon)
-		if got := state.RequiredLevel(ops); got != want || err != nil {
-			t.Errorf("no error_page after %s: level %d, %v, want %d", text, got, err, want)
-		}
-	}
-}
-
 func TestFindingsAboutPagesAndCheckHeaders(t *testing.T) {
 	const checked = "health http /\n"
 	for text, want := range map[string]string{

@@ -53,7 +53,7 @@ func machineOps(s *Statement, e *environment) (ops []state.Op, _ error) {
 		op := state.SetServer{Service: service.Name, Index: slot, Fields: state.FieldState}
 		op.Server.State, _ = state.ParseServerState(s.Args[2].Text)
 		if op.Server.State == state.Ready {
-			op.Fields |= e.takeOut(&op.Server, 0, 0)
+			op.Fields |= e.takeOut(&op.Server, 0)
 		}
 		ops = append(ops, op)
 	}

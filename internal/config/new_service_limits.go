@@ -25,12 +25,8 @@ func (l defaultLimits) forService(service string) (all []state.Set) {
 	return all
 }
 
-// insertInto inserts the default limits after each operation that creates or resets a service, if
-// the state level allows them. A standalone node raises its level as needed.
-func (l defaultLimits) insertInto(ops []state.Op, clustered bool, level state.Level, exists func(service string) bool) (all []state.Op) {
-	if !clustered {
-		level = state.NewestLevel
-	}
+// insertInto inserts the default limits after each operation that creates or resets a service.
+func (l defaultLimits) insertInto(ops []state.Op, exists func(service string) bool) (all []state.Op) {
 	for _, o := range ops {
 		all = append(all, o)
 		service, ok := createsService(o, exists)
@@ -38,9 +34,7 @@ func (l defaultLimits) insertInto(ops []state.Op, clustered bool, level state.Le
 			continue
 		}
 		for _, s := range l.forService(service) {
-			if state.RequiredLevel([]state.Op{s}) <= level {
-				all = append(all, s)
-			}
+			all = append(all, s)
 		}
 	}
 	return all

@@ -88,13 +88,10 @@ func TestExamplesOfKeywordsPassTheCheck(t *testing.T) {
 		}
 		page, n := k.note()
 		text := cmp.Or(before[k.Name], before[page.name], site) + strings.Join(n.fields[fieldExample], "\n") + "\n"
-		if k.Name == "edition" {
-			text = Edition + "\n" + text // it may be repeated
-		}
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if report := (Checker{}).Check(t.Context(), line); !report.OK() {
+		if report := (Checker{Starting: true}).Check(t.Context(), line); !report.OK() {
 			t.Errorf("%s: %v", k.Name, report)
 		}
 	}

@@ -3,6 +3,7 @@ package config
 import (
 	"bufio"
 	"bytes"
+	"maps"
 	"strings"
 
 	"pen/state"
@@ -69,6 +70,11 @@ func omittedLinesOf(s *state.Service, l *Local) omittedLines {
 	}
 	for _, line := range defaultLines(s.Name, hash) {
 		o.lines[line] = true
+	}
+	for _, op := range append(impliedFor(s), impliedForNode(l)...) { // without its line, it would get the implied value
+		if set, ok := op.(state.Set); ok {
+			maps.DeleteFunc(o.lines, func(line string, _ bool) bool { return keywordOf(line) == set.Option.String() })
+		}
 	}
 	return o
 }

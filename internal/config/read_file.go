@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"pen/internal/base/plaintext"
 	"pen/state"
 )
 
@@ -68,9 +69,8 @@ type fileParser struct {
 	permit    func(path string) error // nil: every file may be opened
 	revision  *collector              // nil: files are read from this machine's disk
 
-	lists      map[state.List]listReading
-	hasEdition bool
-	continued  []string // the lines so far of a statement that is not complete
+	lists     map[state.List]listReading
+	continued []string // the lines so far of a statement that is not complete
 }
 
 // open parses a regular file. Errors in opening it are reported at from.
@@ -174,23 +174,6 @@ func readError(err error, from Pos) *Error {
 	return e
 }
 
-// byteOrderMark is written by some editors at the start of a file; it is skipped.
-const byteOrderMark = "\ufeff"
-
-// isUTF16 reports whether a text that begins like this is UTF-16, which has its own mark or a
-// zero byte beside each letter.
-func isUTF16(head []byte) bool {
-	if len(head) < 2 {
-		return false
-	}
-	mark := string(head[:2])
-	return mark == "\xff\xfe" || mark == "\xfe\xff" ||
-		(len(head) == 4 &&
-			(head[0] == 0) != (head[1] == 0) &&
-			(head[0] == 0) == (head[2] == 0) &&
-			(head[1] == 0) == (head[3] == 0))
-}
-
 func (f *fileParser) read(name string, text io.Reader) {
 	dir, written := f.dir, f.generated
 	f.including, f.dir = append(f.including, f.identity(name)), f.baseDir(name)
@@ -200,15 +183,7 @@ func (f *fileParser) read(name string, text io.Reader) {
 		f.generated = written
 	}()
 
-	lines := bufio.NewReaderSize(text, MaxLine+2)
-	if mark, _ := lines.Peek(len(byteOrderMark)); string(mark) == byteOrderMark {
-		_, _ = lines.Discard(len(mark))
-		f.bytes += int64(len(mark))
-	}
-	if head, _ := lines.Peek(4); isUTF16(head) {
-		f.addError(&Error{Pos: Pos{File: name}, What: "UTF-16 text", Want: "UTF-8: save it with that encoding"})
-		return
-	}
+	lines := bufio.NewReaderSize(plaintext.Reader(text), MaxLine+2)
 	for number := 1; !f.stopped; number++ {
 		f.pos = Pos{File: name, Line: number}
 		line, err := f.next(lines)
@@ -315,8 +290,7 @@ func (f *fileParser) parseLine(line, name string) {
 	case s.Keyword.Name == "defaults":
 		f.statements = append(f.statements[:before], f.defaults.unused()...)
 		f.defaults.begin(s)
-	case s.isEdition():
-		f.placeEdition(&f.statements[before])
+	case s.isEdition(): // it may stand anywhere
 	case s.Keyword.Name == "service" && !s.No:
 		f.statements = append(f.statements, f.defaults.beginService(s.Service)...)
 	case f.defaults.open:

@@ -6,7 +6,7 @@ import (
 )
 
 func TestChangesHaveTheWordsOfTheFile(t *testing.T) {
-	const head = "service web\nlisten 80\nhttp\n"
+	const head = "service web\nlisten 80\nhttp\ntracking 0\non_down_after 4\n"
 	bare := plan(t, read(t, head)).View
 	for _, line := range []string{
 		"sticky off", "sticky cookie route", "balance leastconn", "balance weighted_roundrobin", "balance prio", "balance weight",

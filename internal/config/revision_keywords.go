@@ -58,7 +58,7 @@ func (c *checks) storedConfig(statements []Statement) {
 	}
 	var errs Errors
 	for i := range statements {
-		if s := &statements[i]; (s.Keyword.Kind == KindReplicated || s.isEdition()) &&
+		if s := &statements[i]; s.Keyword.Kind == KindReplicated &&
 			!s.stored &&
 			!s.inherited &&
 			len(errs) < maxErrors {

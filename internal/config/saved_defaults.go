@@ -18,13 +18,13 @@ func Saved(file []Statement) bool {
 
 // WithSavedDefaults completes a saved file with the lines that Write has omitted, so that applying
 // it to running settings restores the saved ones. A setting that the command line names is left
-// alone. clustered and level decide the default hash. Other files are returned unchanged.
-func (c *CommandLine) WithSavedDefaults(file []Statement, clustered bool, level state.Level) ([]Statement, error) {
+// alone. clustered decides the default hash. Other files are returned unchanged.
+func (c *CommandLine) WithSavedDefaults(file []Statement, clustered bool) ([]Statement, error) {
 	if !Saved(file) {
 		return file, nil
 	}
 	all := c.With(file)
-	mentioned, hash := newMentioned(all), newDefaultHash(clustered, level, all)
+	mentioned, hash := newMentioned(all), newDefaultHash(clustered, all)
 	var text strings.Builder
 	text.WriteString(generated + "\n")
 	for i := range state.ACLs {

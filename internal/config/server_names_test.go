@@ -36,9 +36,9 @@ func TestAServerIsFoundByItsName(t *testing.T) {
 		{"server web2", ""},
 		{"server web2 close", ""},
 		{"service mail server web2 max 9", "service mail server 0 max 9\n"},
-		{"server web2 disable", "server 2 mark 4294967265000\n"},
-		{"server web2 disable close", "server 2 mark 4294967265000\n"},
-		{"server web2 enable", "server 2 mark 0\n"},
+		{"server web2 disable", "server 2 out_until 4294967295000\n"},
+		{"server web2 disable close", "server 2 out_until 4294967295000\n"},
+		{"server web2 enable", "server 2 mark 0 out_until 0 state ready\n"},
 	} {
 		s, reply := ParseControl(c.ask)
 		if reply != nil {

@@ -22,7 +22,7 @@ func TestObsoleteWordsOfTLSAreTakenWithANotice(t *testing.T) {
 		got = append(got, f.Severity+": "+f.What)
 	}
 	equal(t, "findings", got, []string{
-		"warning: ssl_option has no effect without ssl_certificate",
+		"error: ssl_option has no effect without ssl_certificate",
 		`warning: "ssl_option no_sslv3" does nothing: only TLS 1.2 and 1.3 are supported`,
 		`warning: "ssl_option cipher_server_preference" does nothing: the best cipher that suits both machines is taken anyway`,
 		`warning: "ssl_client_renegotiation_interval 3600" does nothing: clients cannot renegotiate at all`,
@@ -33,9 +33,9 @@ func TestCheckOfTLS(t *testing.T) {
 	const rest = "listen 8080\nserver 0 address 10.0.0.1 port 80\n"
 	bad := errors.New("read /c: no such file or directory")
 	for text, want := range map[string]string{
-		"ssl_key /k":                     "warning: ssl_key has no effect without ssl_certificate",
-		"ssl_client_certificate require": "warning: ssl_client_certificate has no effect without ssl_certificate",
-		"ssl_sni_path /d":                "warning: ssl_sni_path has no effect without ssl_certificate",
+		"ssl_key /k":                     "error: ssl_key has no effect without ssl_certificate",
+		"ssl_client_certificate require": "error: ssl_client_certificate has no effect without ssl_certificate",
+		"ssl_sni_path /d":                "error: ssl_sni_path has no effect without ssl_certificate",
 		"ssl_certificate /c":             "error: read /c: no such file or directory",
 		"ssl_certificate /c\nssl_client_certificate request": "warning: client certificates from any CA that this system trusts are accepted: name yours with ssl_ca_file\n" +
 			"error: read /c: no such file or directory",

@@ -49,9 +49,6 @@ func (t Track) Program() string {
 // health runs at once.
 const MaxTracks = 32
 
-// TrackLevel is the state level from which every node of a cluster knows `track`.
-const TrackLevel state.Level = 4
-
 // WithDefaults returns t with the defaults of health checks for what is not set.
 func (t Tracking) WithDefaults() Tracking {
 	d := state.Defaults().Health

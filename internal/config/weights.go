@@ -164,21 +164,8 @@ func Weights(v *state.View, ops []state.Op) []state.Op {
 	return e.implicitOps(v, ops)
 }
 
-// DefaultWeights returns the implicit weights of a plan for a new node. before is the seed, the
-// settings from the previous read of the file. A server that an older version left at weight 0 among
-// weighted ones is skipped, so that an unchanged file changes nothing.
-func (p *Plan) DefaultWeights(before *state.View) (ops []state.Op) {
-	for _, o := range p.Weights(state.New().View(), state.Ops(p.View)) {
-		named := o.(state.SetServer)
-		s, now := before.Service(named.Service), p.View.Service(named.Service).Server(named.Index)
-		leftAtZero := func(was state.Server) bool { return was.Host == now.Host && was.Port == now.Port && was.Weight == 0 }
-		if s != nil && usesWeights(s) && !p.Assigned[s.Name].Servers[named.Index] && slices.ContainsFunc(s.Servers, leftAtZero) {
-			continue
-		}
-		ops = append(ops, o)
-	}
-	return ops
-}
+// DefaultWeights returns the implicit weights of a plan for a new node.
+func (p *Plan) DefaultWeights() []state.Op { return p.Weights(state.New().View(), state.Ops(p.View)) }
 
 // Weights returns the implicit weights to append to ops, which merge the plan into v.
 func (p *Plan) Weights(v *state.View, ops []state.Op) []state.Op {

@@ -71,7 +71,7 @@ func TestAWeightThatLeavesTheFile(t *testing.T) {
 	with, without := planned(t, servers+"server 0 weight 2\n"), planned(t, servers)
 	m := state.New()
 	m.Apply(state.Command{Ops: slices.Concat(with.Ops, with.Weights(m.View(), with.Ops))})
-	ops := state.Merge(with.View, without.View, m.View(), state.NewestLevel)
+	ops := state.Merge(with.View, without.View, m.View())
 	m.Apply(state.Command{Ops: slices.Concat(ops, without.Weights(m.View(), ops))})
 	if got := weightsOf(m.View()); !slices.Equal(got, []int{1, 1}) {
 		t.Errorf("got %v, want 1 each", got)
@@ -83,7 +83,7 @@ func TestAnOldStateKeepsItsWeights(t *testing.T) {
 	file := planned(t, "hash\nserver 0 address 10.0.0.1 port 80 weight 2\nserver 1 address 10.0.0.2 port 80\n")
 	m := state.New()
 	m.Apply(state.Command{Ops: file.Ops}) // as a program before has done it
-	ops := state.Merge(file.View, file.View, m.View(), state.NewestLevel)
+	ops := state.Merge(file.View, file.View, m.View())
 	if ops = append(ops, file.Weights(m.View(), ops)...); len(ops) > 0 {
 		t.Errorf("the same file changes %v", ops)
 	}

@@ -40,7 +40,7 @@ func (d *daemon) newCertificateManager(leads func() bool, keys ...cluster.Key) *
 }
 
 func (d *daemon) commitCertificate(ctx context.Context, op state.Op) error {
-	r, err := d.proposeLearned(ctx, state.Command{
+	r, err := d.committer.record(ctx, state.Command{
 		Time: d.clock.At(time.Now()),
 		By:   d.Author("acme"),
 		Ops:  []state.Op{op},

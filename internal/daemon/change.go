@@ -54,7 +54,7 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 			return err
 		}
 	}
-	c := state.Command{Time: d.clock.At(time.Now()), By: d.Author(by), Ops: d.withTimestamp(ops)}
+	c := state.Command{Time: d.clock.At(time.Now()), By: d.Author(by), Ops: append(slices.Clip(ops), state.Timestamp{Wall: state.At(time.Now())})}
 	if err := d.checkOnAllNodes(ctx, c); err != nil {
 		return err
 	}
@@ -92,7 +92,6 @@ func (d *daemon) checkChange(ctx context.Context, c state.Command) (state.Comman
 // previewChange returns a command as it would be committed, and the validated settings after it.
 func (d *daemon) previewChange(ctx context.Context, before *state.View, c state.Command) (_ state.Command, after *state.View, err error) {
 	if c, err = d.committer.withLevel(c); err != nil {
-		tellOfNewSettings(ctx, c.Ops, d.committer.usableLevel())
 		return c, nil, err
 	}
 	if after, err = before.Preview(c); err != nil {
@@ -100,21 +99,4 @@ func (d *daemon) previewChange(ctx context.Context, before *state.View, c state.
 	}
 	after = d.revisions.WithFiles(after)
 	return c, after, d.process(ctx, before).Command(after)
-}
-
-// withTimestamp appends this node's wall-clock time, if the state level supports that.
-func (d *daemon) withTimestamp(ops []state.Op) []state.Op {
-	if d.state.View().Level() < 2 {
-		return ops
-	}
-	return append(slices.Clip(ops), state.Timestamp{Wall: state.At(time.Now())})
-}
-
-// proposeLearned proposes what this node has observed, such as client affinity or a server failure.
-func (d *daemon) proposeLearned(ctx context.Context, c state.Command) (state.Result, error) {
-	c, err := d.committer.withLevel(c)
-	if err != nil {
-		return state.Result{}, err
-	}
-	return d.committer.record(ctx, c)
 }

@@ -22,8 +22,6 @@ const (
 	// tryQuery asks a node for its preflight.Verdict. The index of the proposer's view and the
 	// command follow.
 	tryQuery = "try-change "
-	// tryLevel is the state level of the first program that answers it.
-	tryLevel = 6
 	// tryTimeout is how long a change waits for the verdicts.
 	tryTimeout = 2 * time.Second
 )
@@ -78,8 +76,6 @@ func (m *member) tryOnNodes(ctx context.Context, c state.Command, own preflight.
 			v.Verdict = own
 		case v.Candidacy == preflight.Dead:
 			v.Unchecked = "nothing is heard from it"
-		case n.StateVersion != 0 && n.StateVersion < tryLevel:
-			v.Unchecked = "it runs an older version"
 		default:
 			asking.Go(func() {
 				b, err := m.node.QueryWith(ctx, n.ID.String(), tryQuery, request)

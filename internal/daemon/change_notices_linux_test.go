@@ -8,7 +8,6 @@ import (
 	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/internal/node/revision"
-	"pen/state"
 )
 
 func TestNoticesAboutLinesWithoutEffect(t *testing.T) {
@@ -41,10 +40,6 @@ func TestNoticesAboutLinesWithoutEffect(t *testing.T) {
 
 		w.writeFile()
 		w.works("reload")
-		w.writeFile(twoLists)
-		_, err = d.Reload(ctx, "test", false)
-		want(err, "client_acl is set twice", false)
-
 		w.writeFile(twoLists, "timeout 7")
 		statements, err := config.ParseFile(w.file(0))
 		if err != nil {
@@ -82,21 +77,4 @@ func TestANewWarningAboutReleasedLinesStaysOutOfTheReply(t *testing.T) {
 			w.t.Errorf("got %q, want %q only as a notice", reply, warning)
 		}
 	})
-}
-
-func TestOlderReadersAreNamedUntilTheirLevelIsLeft(t *testing.T) {
-	const site = "defaults\nroute * default\nservice a\nlisten 80\nhttp\n"
-	statements, err := config.ParseReader("site.conf", strings.NewReader(site))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for usable, want := range map[state.Level]bool{8: true, 9: false} {
-		ctx, list := notice.Collect(t.Context())
-		warnOfOlderReaders(ctx, statements, usable)
-		got := list.Take()
-		warns := len(got) == 1 && strings.Contains(got[0].Text, "before version 1.7.0")
-		if warns != want {
-			t.Errorf("level %d: got %v, want a warning of the route in defaults: %t", usable, got, want)
-		}
-	}
 }

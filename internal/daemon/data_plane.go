@@ -40,7 +40,7 @@ func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
 	local := d.local.Load()
 	o := proxy.Options{
 		Log:                d.log,
-		Propose:            d.proposeLearned,
+		Propose:            d.committer.record,
 		Clock:              d.clock,
 		Files:              d.files.forTraffic(len(plan.View.Services)),
 		Memory:             cmp.Or(memoryLimit(), assumedMemory),

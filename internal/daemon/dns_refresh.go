@@ -14,13 +14,7 @@ import (
 // newDNSRefresher creates the refresher that looks up server names and proposes their new
 // addresses.
 func (d *daemon) newDNSRefresher(leads func() bool) *dns.Refresher {
-	propose := func(ctx context.Context, ops []state.Op) error {
-		if d.state.View().Level() < 2 {
-			ops = addressUpdatesLevel1(ops)
-		}
-		return d.proposeFromDNS(ctx, ops)
-	}
-	return dns.NewRefresher(d.state, leads, propose, d.log)
+	return dns.NewRefresher(d.state, leads, d.proposeFromDNS, d.log)
 }
 
 // newDiscoverer creates the discoverer that fills the slots of `discover`.
@@ -36,26 +30,12 @@ func (d *daemon) newDiscoverer(leads func() bool) *dns.Discoverer {
 
 // proposeFromDNS proposes what follows from a lookup.
 func (d *daemon) proposeFromDNS(ctx context.Context, ops []state.Op) error {
-	r, err := d.proposeLearned(ctx, state.Command{
+	r, err := d.committer.record(ctx, state.Command{
 		Time: d.clock.At(time.Now()),
 		By:   d.Author("resolve"),
 		Ops:  ops,
 	})
 	return errors.Join(err, r.Err)
-}
-
-// addressUpdatesLevel1 rewrites address updates as SetServer, for a standalone node that is still
-// at state level 1. The check of the old address is lost, but there only the operator can race with
-// them.
-func addressUpdatesLevel1(moves []state.Op) []state.Op {
-	ops := make([]state.Op, len(moves))
-	for i, op := range moves {
-		m := op.(state.UpdateServerIP)
-		address := m.Was
-		address.IP = m.To
-		ops[i] = state.SetServer{Service: m.Service, Index: m.Index, Fields: state.FieldAddress, Server: state.Server{Address: address}}
-	}
-	return ops
 }
 
 // logUnresolved logs the names that had no address at the start.

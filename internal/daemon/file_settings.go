@@ -18,12 +18,9 @@ import (
 // fileSettings computes the settings that the files and the command line ask for, and which changes
 // of the state follow from them.
 type fileSettings struct {
-	line      *config.CommandLine
-	state     interface{ View() *state.View }
-	clock     *state.Clock
-	committer committer
-
-	raising atomic.Bool // the limits of a new cluster's services are being set, see applyNewServiceLimits
+	line  *config.CommandLine
+	state interface{ View() *state.View }
+	clock *state.Clock
 
 	unmerged atomic.Pointer[unmerged] // nil after a reload
 }
@@ -36,12 +33,7 @@ type unmerged struct {
 
 // now returns the state into which the files are merged.
 func (f *fileSettings) now() reload.State {
-	return reload.State{
-		View:        f.state.View(),
-		UsableLevel: f.committer.usableLevel(),
-		Starting:    f.committer.ready() != nil,
-		Raising:     f.raising.Load(),
-	}
+	return reload.State{View: f.state.View()}
 }
 
 // seed returns the command that merges the files and the command line into the state.

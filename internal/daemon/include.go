@@ -42,7 +42,7 @@ func (d *daemon) Include(ctx context.Context, by, file string, forced bool) erro
 		return err
 	}
 	ops := plan.Ops
-	if saved { // only what differs: the default of a newer keyword must not need a newer state level
+	if saved { // only what differs
 		ops = append(state.Diff(now, plan.View), reload.FailureOps(plan.Ops)...)
 	}
 	return d.Change(ctx, by, ops, func(l *config.Local) {
@@ -53,5 +53,5 @@ func (d *daemon) Include(ctx context.Context, by, file string, forced bool) erro
 
 // withSavedDefaults completes a file that `write` has saved with the defaults that it omits.
 func (d *daemon) withSavedDefaults(file []config.Statement) ([]config.Statement, error) {
-	return d.file.line.WithSavedDefaults(file, d.local.Load().Clustered(), d.committer.usableLevel())
+	return d.file.line.WithSavedDefaults(file, d.local.Load().Clustered())
 }

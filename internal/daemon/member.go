@@ -174,6 +174,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 			return m.beforeTransfer(ctx, successor, d.commands)
 		},
 		AfterTransfer: m.afterTransfer,
+		WithRaise:     d.newDefaults,
 		Salvage:       d.revisions.Salvage,
 		Network:       d.host.Cluster,
 		Device:        d.host.Disk,

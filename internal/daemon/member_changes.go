@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"pen/cluster"
@@ -129,32 +128,19 @@ func (m *member) recordHealth(ctx context.Context, c state.Command) (state.Resul
 // followsDNS reports whether this node looks up the names of servers.
 func (m *member) followsDNS() bool { return m.standing().verdict(jobDNS) != refused }
 
-func (m *member) usableLevel() state.Level { return m.node.View().Level() }
-
 // withLevel refuses a command that needs a higher state level. Only the leader raises the level,
 // once all nodes support it.
 func (m *member) withLevel(c state.Command) (state.Command, error) {
-	return c, m.requireLevel(requiredLevel(c.Ops))
-}
-
-// requiredLevel is state.RequiredLevel, with what only the file system shows: an older node would
-// take a directory of certificates for a file, and refuse all clients.
-func requiredLevel(ops []state.Op) state.Level {
-	need := state.RequiredLevel(ops)
-	for _, o := range ops {
-		if set, ok := o.(state.Set); ok && set.Option == state.OptTLSCertificate {
-			if info, err := os.Stat(set.Value.Text()); err == nil && info.IsDir() {
-				return max(need, 5)
-			}
-		}
+	if m.node.View().Level() < state.BaseLevel { // see raiseStoredLevel
+		c.Ops = slices.Insert(slices.Clone(c.Ops), 0, state.Op(state.SetLevel{Level: state.BaseLevel}))
 	}
-	return need
+	return c, m.requireLevel(state.RequiredLevel(c.Ops))
 }
 
 // requireLevel returns an error that says what to do if the state is below that level.
 func (m *member) requireLevel(need state.Level) error {
 	switch now := m.node.View().Level(); {
-	case need <= now:
+	case need <= max(now, state.BaseLevel):
 		return nil
 	case need <= m.node.Status().Level.Next:
 		return fmt.Errorf("state level %d is needed, and the state is at %d: run `cluster level` first; then no node can go back to the version before", need, now)

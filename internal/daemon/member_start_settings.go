@@ -21,7 +21,7 @@ func (m *member) seedNewCluster(ctx context.Context) {
 		return
 	case <-m.node.Joined():
 	}
-	merged, bootstrapped := !m.node.ImportedStandalone(), false
+	merged := !m.node.ImportedStandalone()
 	for {
 		leases, views := m.node.Changed(), m.node.Watch()
 		before := m.node.View().SeedSum()
@@ -39,7 +39,7 @@ func (m *member) seedNewCluster(ctx context.Context) {
 			} else if err != nil {
 				m.log.Warn("the settings of the file are not the cluster's yet", "err", err)
 			} else {
-				merged, bootstrapped = true, bootstrapped || !seeded
+				merged = true
 				continue
 			}
 		}
@@ -56,44 +56,36 @@ func (m *member) seedNewCluster(ctx context.Context) {
 	case <-m.node.CaughtUp(): // before that the view may be older
 		m.adoptSettings()
 	}
-	if bootstrapped {
-		m.applyNewServiceLimits(ctx)
-		m.node.RaiseFirstLevel(ctx, "start")
+	m.raiseStoredLevel(ctx)
+}
+
+// raiseStoredLevel brings a state that an earlier release has stored to state.BaseLevel. That waits for
+// no node, since one that lacks the level is refused anyway.
+func (m *member) raiseStoredLevel(ctx context.Context) {
+	raise := state.Command{By: "upgrade", Ops: []state.Op{state.SetLevel{Level: state.BaseLevel}}}
+	for ctx.Err() == nil && m.node.View().Level() < state.BaseLevel {
+		if _, err := m.node.Propose(ctx, raise); err != nil {
+			wait.Sleep(ctx, time.Second)
+		}
 	}
 }
 
 // seedCluster merges this node's file into the cluster's settings, unless another node was quicker.
-// A file with keywords of level 3 or above raises the level at once: no older program could start with it,
-// and waiting for all nodes would serve clients without routes, checks or TLS to servers.
+// A new cluster begins at the level of its founders.
 func (m *member) seedCluster(ctx context.Context) error {
 	into := m.file.now()
 	if m.node.ImportedStandalone() { // the same lines now have another default method
 		into.LastImpliedHash = m.filePlan().ImpliedHash
 	}
-	if len(m.local.Load().Anycast) > 0 && len(m.node.View().Seed) == 0 {
-		// With anycast, all nodes serve from the first command on. If a second command changed the
-		// hash, the nodes that have applied it would send a client to another server than the rest.
-		into.UsableLevel = newServiceLevel
-	}
-	stored := m.local.Load().StoredConfig && len(m.node.View().Seed) == 0
-	if stored {
-		// The first revision may have any keyword, and must not wait for a node that is still off.
-		into.UsableLevel = max(state.RevisionLevel, m.foundersLevel(ctx))
-	}
 	c, err := m.file.seedInto(into, m.filePlan(), "start")
 	if err != nil {
 		return err
 	}
-	need := requiredLevel(c.Ops)
-	if len(m.local.Load().Tracking.Tracks) > 0 && len(m.node.View().Seed) == 0 {
-		need = max(need, config.TrackLevel)
+	level := state.RequiredLevel(c.Ops)
+	if len(into.View.Seed) == 0 {
+		level = max(level, m.foundersLevel(ctx))
 	}
-	if stored {
-		need = into.UsableLevel
-	}
-	if need >= 3 && need > m.node.View().Level() {
-		c.Ops = append(c.Ops, state.SetLevel{Level: need})
-	}
+	c.Ops = append(c.Ops, state.SetLevel{Level: level})
 	res, err := m.node.Propose(ctx, c)
 	return errors.Join(err, res.Err)
 }
@@ -120,17 +112,13 @@ func (m *member) foundersLevel(ctx context.Context) (level state.Level) {
 func (m *member) adoptSettings() {
 	m.fillAddresses()
 	logSource(m.log, m.local.Load(), m.node.View())
-	incomplete := m.file.now().IsFirstSeed(m.filePlan()) // asked first: the seed may be completed meanwhile
 	c, err := m.file.seed(m.filePlan(), "")
 	m.file.logConflicts(m.log)
 	switch {
 	case err != nil:
 		m.log.Error("compare the settings with the file", "err", err)
-	case reload.ChangeCount(c.Ops) > 1 && !incomplete: // one is the seed, which is no setting
+	case reload.ChangeCount(c.Ops) > 1: // one is the seed, which is no setting
 		m.log.Warn("the file differs from the cluster's settings, which count; reload takes the file's", "differences", reload.ChangeCount(c.Ops)-1)
-	}
-	if err := m.requireLevel(config.TrackLevel); err != nil && len(m.local.Load().Tracking.Tracks) > 0 {
-		m.log.Warn("a node of an older version would hold the addresses without the tracked checks", "err", err)
 	}
 	m.owner.SettingsKnown()
 	m.wake()
@@ -200,25 +188,4 @@ func (m *member) filePlan() *config.Plan {
 	m.planMu.Lock()
 	defer m.planMu.Unlock()
 	return m.plan
-}
-
-// newServiceLevel is the state level of all that a merge holds back in a new cluster.
-const newServiceLevel state.Level = 3
-
-// applyNewServiceLimits completes the seed of a cluster that this node has bootstrapped with the
-// limits and names that need a higher state level. A new cluster begins at level 1, and rises once
-// all nodes have been heard; beside older nodes, not to the newest level.
-func (m *member) applyNewServiceLimits(ctx context.Context) {
-	for views := m.node.Watch(); m.node.View().Level() < newServiceLevel; views = m.node.Watch() {
-		select {
-		case <-ctx.Done():
-			return
-		case <-views:
-		}
-	}
-	m.file.raising.Store(true)
-	defer m.file.raising.Store(false)
-	if err := m.seedCluster(ctx); err != nil {
-		m.log.Warn("new services keep the limits of old ones", "err", err)
-	}
 }

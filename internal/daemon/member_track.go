@@ -73,14 +73,8 @@ func (m *member) planTracking(l *config.Local) (track.Plan, error) {
 	return plan, errors.Join(errs...)
 }
 
-// prepareTracking returns why the checks of a reloaded file can not be put in force. Tracking
-// begins only at a state level that locks out older nodes, which would count as passing.
+// prepareTracking returns why the checks of a reloaded file can not be put in force.
 func (m *member) prepareTracking(l *config.Local) (err error) {
-	if len(l.Tracking.Tracks) > 0 && len(m.local.Load().Tracking.Tracks) == 0 {
-		if err := m.requireLevel(config.TrackLevel); err != nil {
-			return fmt.Errorf("track: %w", err)
-		}
-	}
 	if l.Tracking.RunAs != "" {
 		if err := m.runAs.Prepare(m.holds, m.withTracking(l.Tracking)); err != nil {
 			return fmt.Errorf("track_run_as: %w", err)

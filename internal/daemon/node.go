@@ -32,8 +32,6 @@ type committer interface {
 	ready() error
 	// changeable returns an error if they can not be changed now; forced means without a quorum.
 	changeable(forced bool) error
-	// usableLevel returns the highest state level that a command may need.
-	usableLevel() state.Level
 	// withLevel raises the state level along with a command that needs it, or refuses the command.
 	withLevel(state.Command) (state.Command, error)
 	// commit makes a command part of the state.

@@ -41,6 +41,13 @@ func (d *daemon) openStandalone(plan *config.Plan) error {
 
 // start commits and applies the seed.
 func (n standaloneNode) start(ctx context.Context, seed state.Command) error {
+	if n.View().Revision().Number > 0 && len(seed.Ops) == 0 { // no file is merged, which would bring the new defaults
+		ops, err := n.daemon.newDefaults()
+		if err != nil {
+			n.daemon.log.Warn("the settings keep their stored defaults", "err", err)
+		}
+		seed.Ops = ops
+	}
 	seed, err := n.withLevel(seed)
 	if err != nil {
 		return err
@@ -105,8 +112,6 @@ func (n standaloneNode) withLevel(c state.Command) (state.Command, error) {
 	}
 	return c, nil
 }
-
-func (standaloneNode) usableLevel() state.Level { return state.NewestLevel }
 
 func (n standaloneNode) counters(m metrics.Sink) {
 	stateIndex(n, m)

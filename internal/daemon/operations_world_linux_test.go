@@ -177,7 +177,7 @@ func (w *world) form() {
 		return w.nodes[0].Ready() == nil && s.LiveVoters == size && s.Level.Now == level
 	})
 	w.writeFile()
-	w.works("reload") // or the founder would add the defaults of the new level during the test
+	w.works("reload")
 	if w.takeAddress(); w.situation&separated != 0 {
 		w.separate()
 	}

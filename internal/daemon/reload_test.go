@@ -44,7 +44,7 @@ func started(t *testing.T, file string, args ...string) *daemon {
 	n := standaloneNode{store, d}
 	d.setNode(n, n, store)
 	d.logs = logs.NewClients(quiet, io.Discard, func(string) error { return nil })
-	d.proxy = proxy.New(proxy.Options{Log: quiet, Clock: d.clock, Propose: d.proposeLearned})
+	d.proxy = proxy.New(proxy.Options{Log: quiet, Clock: d.clock, Propose: d.committer.record})
 	d.direct = direct.New(direct.Options{Log: quiet})
 	d.commands = commands.New(commands.Config{Daemon: d, Log: quiet, State: store, Clock: d.clock, Proxy: d.proxy, Direct: d.direct})
 	d.web = web.New(web.Options{Node: d.commands, Metrics: d.metrics.ServeMetrics})

@@ -43,6 +43,6 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check,
 		return nil, err
 	}
 	ops := append([]state.Op{state.IfSeed{Sum: now.SeedSum()}},
-		state.Merge(now, want, now, d.committer.usableLevel())...)
+		state.Merge(now, want, now)...)
 	return changes, d.Change(ctx, by, append(ops, remember), func(*config.Local) {}, forced)
 }

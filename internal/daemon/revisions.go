@@ -93,8 +93,7 @@ func (d *daemon) reviseAt(ctx context.Context, now reload.State, by string, r re
 		if err != nil {
 			return nil, err
 		}
-		// With UsableLevel, a nightly job would end a standalone node's way back to the previous version.
-		add.Renewal = !draft.NewText && now.View.Level() >= state.RenewalLevel
+		add.Renewal = !draft.NewText
 		ops = append(ops, add)
 	}
 	after := now.View
@@ -107,7 +106,7 @@ func (d *daemon) reviseAt(ctx context.Context, now reload.State, by string, r re
 	changes, number := config.Differences(now.View, after), after.Revision().Number
 	switch {
 	case len(files) == 0:
-		if len(changes) > 0 { // the edition depends on the node's own file
+		if len(changes) > 0 { // defaults depend on the version and the node's own file
 			notice.Warn(ctx, "the text is the same, but its settings change: %s", strings.Join(commands.ChangeLines(changes, commands.MaxLoggedChanges), "; "))
 		}
 		return []string{fmt.Sprint("no difference: revision ", number)}, nil
@@ -181,7 +180,6 @@ func (d *daemon) mergeDraft(ctx context.Context, now reload.State, r revision.Re
 		return nil, err
 	}
 	tellOfFindings(ctx, r, config.Checker{}.Examine(plan, draft.Statements))
-	warnOfOlderReaders(ctx, draft.Statements, now.UsableLevel)
 	if statements, err := draft.LastStatements(); err == nil {
 		planner.AllowUnresolved = true // only its keywords count
 		planner.Resolve = func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }

@@ -236,7 +236,6 @@ func (d *daemon) setNode(n node, c committer, s stateStore) {
 	d.clock = state.NewClock(func() state.Time { return s.View().Time })
 	d.file.state = s
 	d.file.clock = d.clock
-	d.file.committer = c
 }
 
 // build creates the components and connects them to the state and to each other. It opens nothing.

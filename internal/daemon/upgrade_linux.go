@@ -98,12 +98,8 @@ func (d *daemon) checkSuccessorVersion(ctx context.Context) error {
 	if !known {
 		return nil
 	}
-	if err := v.opens(d.program, d.state.View().Level()); err != nil {
-		if d.local.Load().DataDir != "" {
-			return err
-		}
-	} else if v != release100 {
-		return nil
+	if err := v.opens(d.program, d.state.View().Level()); err == nil || d.local.Load().DataDir != "" {
+		return err
 	}
 	return fmt.Errorf("%s is version %s, which cannot take over from this process: restart pen to go back to it", d.program, v.Version)
 }

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,32 +10,18 @@ import (
 	"pen/state"
 )
 
-// The releases that do not answer --version --json. They print their usage instead.
-var (
-	release100 = ProgramVersion{"1.0.0", 2}
-	release110 = ProgramVersion{"1.1.0", 3}
-)
-
 // versionOf asks a program for its version. ok is false if the answer is late, or shows that the
 // program is not pen.
 func versionOf(ctx context.Context, program string, timeout time.Duration) (v ProgramVersion, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, "--version", "--json")
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
 	cmd.WaitDelay = time.Second
 	out, err := cmd.Output()
-	switch {
-	case err == nil:
+	if err == nil {
 		err = json.Unmarshal(out, &v)
-		return v, err == nil && v.StateLevel > 0
-	case !bytes.Contains(stderr.Bytes(), []byte("usage: pen ")):
-		return v, false
-	case bytes.Contains(stderr.Bytes(), []byte("--takeover")):
-		return release110, true
 	}
-	return release100, true
+	return v, err == nil && v.StateLevel > 0
 }
 
 // opens returns an error if the program, of version v, can not open a state of that level.

@@ -14,8 +14,6 @@ const (
 	ChangeStart     = "start" // the new leader had seen no leader since it started
 	ChangeRaftTimer = "raft's own timer"
 	ChangeFallback  = "fallback: without a quorum" // no election took place
-
-	changeGuardOld = "released by the guard" // ChangeGuard of the versions before 1.4.0
 )
 
 // The causes of a transfer that KindOf recognises. Like the reasons, they must never change.
@@ -62,7 +60,6 @@ var fixedReasons = map[string]ChangeKind{
 	ChangeTransfer:  KindPlainTransfer,
 	ChangeReleased:  KindReleased,
 	ChangeGuard:     KindGuard,
-	changeGuardOld:  KindGuard,
 	ChangeDead:      KindDead,
 	ChangeTimeout:   KindTimeout,
 	ChangeStart:     KindStart,

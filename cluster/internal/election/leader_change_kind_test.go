@@ -16,7 +16,6 @@ func TestReleasedReasonsKeepTheirTextsAndKinds(t *testing.T) {
 		{"silent", ChangeTimeout, KindTimeout, false},
 		{"process gone", ChangeDead, KindDead, false},
 		{"released by the holder", ChangeReleased, KindReleased, false},
-		{"released by the guard", "", KindGuard, false}, // up to 1.3.0
 		{"crash: released by the guard", ChangeGuard, KindGuard, false},
 		{"raft's own timer", ChangeRaftTimer, KindRaftTimer, false},
 		{"fallback: without a quorum", ChangeFallback, KindFallback, false},

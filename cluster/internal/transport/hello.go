@@ -156,10 +156,7 @@ func decodeHello(b []byte) (Hello, error) {
 	h.Priority = int32(f.u32())
 	h.Witness = f.u8() == 1
 	h.StateVersion = f.u32()
-	// The hello of pen's oldest version ends here, without Level.
-	if len(f.b) > 0 {
-		h.Level = f.u32()
-	}
+	h.Level = f.u32()
 	if f.short {
 		return Hello{}, io.ErrUnexpectedEOF
 	}

@@ -37,25 +37,13 @@ func goldenHello() Hello {
 	}
 }
 
-// TestHelloFormatStays: what the first version says, and the second. What later
+// TestHelloFormatStays: what later
 // versions append is passed over, and those with no protocol in common tell so.
 func TestHelloFormatStays(t *testing.T) {
 	h := goldenHello()
 	now := h.appendTo(nil)
-	first := h
-	first.Max, first.StateVersion, first.Level = 1, 1, 0
-	for name, want := range map[string]Hello{"hello-1.bin": first, "hello-2.bin": h} {
-		b := want.appendTo(nil)
-		if name == "hello-1.bin" {
-			b = b[:len(b)-4] // it knew of no level in use
-		}
-		kept := golden(t, name, b)
-		if got, err := decodeHello(kept); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %+v, %v, want %+v", name, got, err, want)
-		}
-		if string(kept) != string(b) {
-			t.Errorf("%s: %x is said now, and was %x", name, b, kept)
-		}
+	if kept := golden(t, "hello-2.bin", now); string(kept) != string(now) {
+		t.Errorf("%x is said now, and was %x", now, kept)
 	}
 	if got, err := decodeHello(append(now, "of a later version"...)); err != nil || !reflect.DeepEqual(got, h) {
 		t.Errorf("with more in it: %+v, %v", got, err)

@@ -41,7 +41,7 @@ func TestHelloCrosses(t *testing.T) {
 // The bytes are what other versions see.
 func TestHelloBytesStay(t *testing.T) {
 	got := hex.EncodeToString(testHello(1).appendTo(nil))
-	want := "0001" + "0003" + // protocols
+	want := "0003" + "0003" + // protocols
 		"04" + hex.EncodeToString([]byte("shop")) +
 		"09" + strings.Repeat("00", 15) + "0000000000000003" + // formation, generation
 		"01" + strings.Repeat("00", 15) + "0101" + strings.Repeat("00", 14) + // node, boot
@@ -111,7 +111,7 @@ func TestWhoFits(t *testing.T) {
 		{name: "not formed yet", peer: func(h *Hello) { h.Formation, h.Generation = ident.ID{}, 0 }},
 		{name: "other cluster", peer: func(h *Hello) { h.Cluster = "dev" }, want: OtherCluster, text: "ours shop, theirs dev"},
 		{name: "other case", peer: func(h *Hello) { h.Cluster = "Shop" }, want: OtherCluster},
-		{name: "newer", peer: func(h *Hello) { h.Min, h.Max = 4, 5 }, want: OtherVersion, text: "ours 1 to 3, theirs 4 to 5"},
+		{name: "newer", peer: func(h *Hello) { h.Min, h.Max = 4, 5 }, want: OtherVersion, text: "ours 3 to 3, theirs 4 to 5"},
 		{name: "at a level that we know", peer: func(h *Hello) { h.StateVersion, h.Level = 9, 7 }},
 		{name: "at a level beyond us", peer: func(h *Hello) { h.StateVersion, h.Level = 9, 8 }, want: OtherVersion, text: "state level 8 is in use, lb1 knows up to 7: install a newer version there"},
 		{name: "other formation", peer: func(h *Hello) { h.Formation = ident.ID{8} }, want: OtherFormation},

@@ -15,6 +15,9 @@ import (
 	"os/user"
 	"runtime"
 	"strconv"
+	"strings"
+
+	"pen/internal/base/plaintext"
 )
 
 // Key is the cluster's shared secret. Anyone who has it can join. Nothing is encrypted or signed with
@@ -132,20 +135,18 @@ func readerGroup() string {
 // ParseKey reads a key from the content of a key file. The error never shows
 // what was there.
 func ParseKey(b []byte) (Key, error) {
-	text := bytes.TrimSpace(bytes.TrimPrefix(b, []byte("\ufeff"))) // some editors write a byte order mark
+	text := strings.TrimSpace(plaintext.Of(b))
 	var raw []byte
 	var err error
 	switch {
 	case len(text) == 0:
 		return Key{}, errors.New("no key in it")
-	case bytes.IndexByte(text, 0) >= 0:
-		return Key{}, errors.New("the key contains NUL bytes; if an editor saved it as UTF-16, save it as UTF-8")
 	case len(b) > keyFileMax:
 		return Key{}, errors.New("too long for a key")
 	case len(text) == hex.EncodedLen(len(Key{})):
-		raw, err = hex.DecodeString(string(text))
+		raw, err = hex.DecodeString(text)
 	case len(text) == base64.StdEncoding.EncodedLen(len(Key{})):
-		raw, err = base64.StdEncoding.Strict().DecodeString(string(text))
+		raw, err = base64.StdEncoding.Strict().DecodeString(text)
 	default:
 		return Key{}, fmt.Errorf("the key has %d characters, expected 64 hexadecimal digits or 44 in base64", len(text))
 	}

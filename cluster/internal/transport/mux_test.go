@@ -228,7 +228,7 @@ func TestOtherVersionIsRefused(t *testing.T) {
 	b.mu.Unlock()
 	b.refusedFor(a, OtherVersion)
 	a.refusedFor(b, OtherVersion)
-	a.listed(OtherVersion, b.Addr().Addr(), "ours 1 to 3, theirs 4 to 5")
+	a.listed(OtherVersion, b.Addr().Addr(), "ours 3 to 3, theirs 4 to 5")
 	a.nothingCame()
 	b.nothingCame()
 }

@@ -5,17 +5,12 @@ import (
 	"fmt"
 )
 
-// ProtocolMin is the oldest wire protocol that this program speaks. Two nodes use
-// the newest that both speak, see Stream.Protocol.
-const ProtocolMin uint16 = 1
-
-// ProtocolMax is the newest wire protocol that this program speaks. 2 adds queries to other nodes,
-// see Node.Query, and 3 adds PurposeRecords. When adding a protocol, keep supporting those of the
-// released versions, see state.NewestLevel.
-const ProtocolMax uint16 = 3
-
-// RecordsProtocol is the first wire protocol with PurposeRecords.
-const RecordsProtocol uint16 = 3
+// The oldest and the newest wire protocol that this program speaks. ProtocolMin is the newest of the
+// previous release.
+const (
+	ProtocolMin uint16 = 3
+	ProtocolMax uint16 = 3
+)
 
 // CheckCompatible returns why two nodes must not talk to each other, or nil. It uses only the two
 // hellos.
@@ -28,9 +23,9 @@ func (h Hello) CheckCompatible(peer Hello) *RefusedError {
 		return no(OtherCluster, "ours %s, theirs %s", h.Cluster, peer.Cluster)
 	case h.Max < peer.Min || peer.Max < h.Min:
 		return no(OtherVersion, "ours %d to %d, theirs %d to %d", h.Min, h.Max, peer.Min, peer.Max)
-	case max(h.StateVersion, 1) < peer.Level:
+	case h.StateVersion < peer.Level:
 		return no(OtherVersion, "%s", h.outdatedText(peer.Level))
-	case max(peer.StateVersion, 1) < h.Level:
+	case peer.StateVersion < h.Level:
 		return no(OtherVersion, "%s", peer.outdatedText(h.Level))
 	case h.Node == peer.Node && h.Boot == peer.Boot:
 		return no(Itself, "")
@@ -48,5 +43,5 @@ func (h Hello) CheckCompatible(peer Hello) *RefusedError {
 
 // outdatedText explains that the node's version is too old for the state level.
 func (h Hello) outdatedText(level uint32) string {
-	return fmt.Sprintf("state level %d is in use, %s knows up to %d: install a newer version there", level, cmp.Or(h.Name, h.Node.String()), max(h.StateVersion, 1))
+	return fmt.Sprintf("state level %d is in use, %s knows up to %d: install a newer version there", level, cmp.Or(h.Name, h.Node.String()), h.StateVersion)
 }

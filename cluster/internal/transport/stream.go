@@ -19,9 +19,6 @@ type Stream struct {
 	Hello Hello // the peer's
 }
 
-// Protocol returns the newest wire protocol that both ends speak.
-func (s Stream) Protocol() uint16 { return min(ProtocolMax, s.Hello.Max) }
-
 // UnwrapTLS stops using TLS on a PurposeRelease stream. Each end calls it before any data is sent. It
 // returns the bare connection, which another process can inherit, and a secret known only to the
 // two ends of this connection. Others can read or cut off the traffic from then on, but a message

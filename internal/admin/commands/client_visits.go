@@ -27,7 +27,7 @@ type lastVisit struct {
 
 // visitsElsewhere returns the latest visits to other nodes of the client that r asks about.
 func (h *Handler) visitsElsewhere(ctx context.Context, r request) lastVisits {
-	if r.ownOnly || h.State.View().MaxVisitLag() == 0 {
+	if r.ownOnly {
 		return nil
 	}
 	latest := lastVisits{}

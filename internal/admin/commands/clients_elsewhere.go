@@ -27,7 +27,7 @@ const (
 
 // hasLocalClients reports whether other nodes may know clients of s that are never replicated.
 func (h *Handler) hasLocalClients(s *state.Service) bool {
-	return !s.RemembersClients() && h.State.View().MaxVisitLag() > 0
+	return !s.RemembersClients()
 }
 
 // clientCounts has the number of clients of each service.

@@ -14,9 +14,6 @@ import (
 // changes answers `cluster log` with the latest changes, the newest last.
 func (h *Handler) changes(_ context.Context, r request) error {
 	v := h.State.View()
-	if v.Level() < 2 {
-		return replyError(r.w, fmt.Errorf("changes are not kept yet: %s", h.levelText()))
-	}
 	all := h.changeLog(v)
 	if n, err := strconv.Atoi(r.arg(0)); err == nil && n < len(all) {
 		all = all[len(all)-n:]

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"pen/internal/base/notice"
 	"pen/internal/config"
 )
 
@@ -30,7 +29,7 @@ func (h *Handler) include(ctx context.Context, r request) error {
 	return nil
 }
 
-func (h *Handler) write(ctx context.Context, r request) error {
+func (h *Handler) write(_ context.Context, r request) error {
 	local := h.Local()
 	if local.StoredConfig || h.State.View().Revision().Number > 0 {
 		return replyError(r.w, errors.New("write: the cluster keeps the configuration: penctl diff shows what commands have changed, and penctl edit makes it permanent"))
@@ -45,13 +44,8 @@ func (h *Handler) write(ctx context.Context, r request) error {
 	if err := h.notInDataDir(file); err != nil {
 		return replyError(r.w, fmt.Errorf("write: %w", err))
 	}
-	hadEdition := file == local.File && config.HasEdition(file)
 	if err := config.Save(file, h.State.View(), *local, time.Now()); err != nil {
 		return replyError(r.w, err)
-	}
-	if hadEdition {
-		notice.Warn(ctx, "%s now has the settings of the edition in place of its line: a service that you add does not get them, "+
-			"and a misplaced access or TLS line is only a warning", file)
 	}
 	return nil
 }

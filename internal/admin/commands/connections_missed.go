@@ -14,8 +14,6 @@ import (
 const (
 	askCloses = "closes"
 	maxCloses = 1000
-	// closesSince is the state level of the first version that answers askCloses.
-	closesSince = 8
 )
 
 // closeLog has the latest commands that have closed connections. The zero value is empty.
@@ -86,7 +84,7 @@ func (h *Handler) RepeatCloses(ctx context.Context, since time.Time) error {
 		}
 		var report closeReport
 		// Commands go to the holder, so its answer is needed. Others have some only if they have held since.
-		needed, timeout := m.Holding && m.StateVersion >= closesSince, holderTimeout
+		needed, timeout := m.Holding, holderTimeout
 		if needed {
 			timeout = othersTimeout
 		}

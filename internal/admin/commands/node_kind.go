@@ -16,9 +16,6 @@ type nodeKind interface {
 	seesAllClients() bool
 	// members returns the status that package cluster has; on a standalone node it lists nobody.
 	members() *clusterStatus
-	// raiseLevelOp returns the operation that raises the state level as part of a change, or an
-	// error that says what the level waits for.
-	raiseLevelOp(state.Level) (state.Op, error)
 	// raiseLevelNow raises the state level to the newest that all nodes know, and returns that.
 	raiseLevelNow(ctx context.Context, by string) (state.Level, error)
 
@@ -48,10 +45,6 @@ func (standaloneNode) checkClustered() error { return errNotClustered }
 func (standaloneNode) seesAllClients() bool { return true }
 
 func (standaloneNode) members() *clusterStatus { return &clusterStatus{} }
-
-func (standaloneNode) raiseLevelOp(l state.Level) (state.Op, error) {
-	return state.SetLevel{Level: l}, nil
-}
 
 func (standaloneNode) roleReport() roleReport {
 	return roleReport{statusLine: "serving", holderText: "this node stands alone"}

@@ -50,7 +50,7 @@ func TestProblemsOfAService(t *testing.T) {
 	times := func(ms ...int64) func(*facts.Service) {
 		return func(s *facts.Service) {
 			for i := range ms {
-				s.Servers[i].FirstByte = ms[i]
+				s.Servers[i].FirstByte, s.Servers[i].FirstByteUS = ms[i], 1000*ms[i]
 			}
 			markSlow(s.Servers, func(server int) bool { return server == 3 })
 		}

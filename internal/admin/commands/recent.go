@@ -72,9 +72,6 @@ func (h *Handler) clientsWithin(service string, span int) iter.Seq2[proxy.Client
 
 // servedByOthers returns each node's recent clients by service, since not all visits are replicated.
 func (h *Handler) servedByOthers(ctx context.Context, services []string, span int) []map[string][]netip.Addr {
-	if h.State.View().MaxVisitLag() == 0 {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
 	defer cancel()
 	members, question := h.kind.members().Members, askServed+strconv.Itoa(span)+" "+strings.Join(services, " ")

@@ -69,13 +69,6 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	ops = slices.Concat(ops, certificates, stored)
 	var later []batch
 	if head.Clients {
-		if have.Level() < 2 {
-			raise, err := h.kind.raiseLevelOp(2)
-			if err != nil {
-				return "", fmt.Errorf("%s: known clients cannot be restored yet: %w", path, err)
-			}
-			ops = append(ops, raise)
-		}
 		var known []state.Op
 		known, clients, left = knownClients(v, backupMax)
 		targets, moved := state.RestoreTargets(have, v)

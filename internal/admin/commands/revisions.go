@@ -28,7 +28,7 @@ func (h *Handler) upload(ctx context.Context, r request) error {
 	case r.input == nil:
 		return replyError(r.w, errNeedsSocket)
 	case r.arg(0) != "-":
-		return replyError(r.w, errors.New("pen does not open the files of a revision: use penctl 1.4.0 or newer, which sends them"))
+		return replyError(r.w, errors.New("pen does not open the files of a revision: use penctl, which sends them"))
 	}
 	var want revision.Request
 	if err := json.NewDecoder(io.LimitReader(r.input, maxUpload)).Decode(&want.Upload); err != nil {

@@ -26,7 +26,7 @@ func (l *serverLines) conditionOf(i int) facts.Condition {
 	if s.State != state.Ready {
 		return facts.Condition{State: s.State.String(), By: l.by(i)}
 	}
-	if until := l.outUntil(s); until > l.now {
+	if until := s.OutUntil; until > l.now {
 		c := facts.Condition{State: "out", By: l.by(i)}
 		if !until.IsForever() {
 			back := until.Wall(l.now, l.wall).Time().In(l.wall.Location())
@@ -77,14 +77,6 @@ func unusedCondition(s *state.Server) facts.Condition {
 		c.Why = "no port"
 	}
 	return c
-}
-
-// outUntil returns until when an operator has taken a server out.
-func (l *serverLines) outUntil(s *state.Server) state.Time {
-	if l.ambiguous && s.FailedAt > l.now {
-		return s.FailedAt + state.Time(max(l.Blacklist, 0))*1000
-	}
-	return s.OutUntil
 }
 
 // by returns who has taken a server out, if the log of changes still has that.

@@ -25,30 +25,26 @@ func TestStateOfAServer(t *testing.T) {
 		name    string
 		server  state.Server
 		figures proxy.ServerStats
-		mixed   bool
 		want    string
 	}{
-		{"nothing known", state.Server{}, proxy.ServerStats{}, false, "state up"},
-		{"failed here", state.Server{}, proxy.ServerStats{FailedAt: now - 12_345, Skipped: true, Reason: refused}, false, "state failed since 12 why refused"},
-		{"another node has seen it", state.Server{}, proxy.ServerStats{FailedAt: now - 12_345, Skipped: true}, false, "state failed since 12"},
-		{"it answers nobody", state.Server{}, proxy.ServerStats{Silent: state.Down{Since: now - 7000, Reason: "no answer"}, Skipped: true}, false, "state silent since 7 why no_answer"},
-		{"nor takes connections", state.Server{}, proxy.ServerStats{Silent: state.Down{Since: 1}, FailedAt: now - 2000, Skipped: true, Reason: refused}, false, "state failed since 2 why refused"},
-		{"a failure that is over", state.Server{}, proxy.ServerStats{Reason: refused}, false, "state up"},
-		{"out for a time", state.Server{OutUntil: state.At(noon)}, proxy.ServerStats{}, false, "state out until 2026-11-22T12:00:00Z by root@10.0.0.11"},
-		{"out, and failed", state.Server{OutUntil: state.Forever}, proxy.ServerStats{FailedAt: 5, Skipped: true}, false, "state out until forever by root@10.0.0.11"},
-		{"its time is over", state.Server{OutUntil: now - 1}, proxy.ServerStats{}, false, "state up"},
-		{"out before level 3", state.Server{FailedAt: state.Forever - 30_000}, proxy.ServerStats{Skipped: true}, true, "state out until forever by root@10.0.0.11"},
-		{"for an hour before level 3", state.Server{FailedAt: state.At(noon) - 30_000}, proxy.ServerStats{Skipped: true}, true, "state out until 2026-11-22T12:00:00Z by root@10.0.0.11"},
-		{"failed before level 3", state.Server{FailedAt: now - 2000}, proxy.ServerStats{FailedAt: now - 2000, Skipped: true}, true, "state failed since 2"},
-		{"retired", state.Server{Address: state.Address{Host: "0.0.0.0", IP: netip.MustParseAddr("0.0.0.0")}}, proxy.ServerStats{}, false, "state unused"},
-		{"a name that has no address yet", state.Server{Address: state.Address{Host: "web1.example"}, Port: 80}, proxy.ServerStats{}, false, "state unused why unresolved host web1.example"},
+		{"nothing known", state.Server{}, proxy.ServerStats{}, "state up"},
+		{"failed here", state.Server{}, proxy.ServerStats{FailedAt: now - 12_345, Skipped: true, Reason: refused}, "state failed since 12 why refused"},
+		{"another node has seen it", state.Server{}, proxy.ServerStats{FailedAt: now - 12_345, Skipped: true}, "state failed since 12"},
+		{"it answers nobody", state.Server{}, proxy.ServerStats{Silent: state.Down{Since: now - 7000, Reason: "no answer"}, Skipped: true}, "state silent since 7 why no_answer"},
+		{"nor takes connections", state.Server{}, proxy.ServerStats{Silent: state.Down{Since: 1}, FailedAt: now - 2000, Skipped: true, Reason: refused}, "state failed since 2 why refused"},
+		{"a failure that is over", state.Server{}, proxy.ServerStats{Reason: refused}, "state up"},
+		{"out for a time", state.Server{OutUntil: state.At(noon)}, proxy.ServerStats{}, "state out until 2026-11-22T12:00:00Z by root@10.0.0.11"},
+		{"out, and failed", state.Server{OutUntil: state.Forever}, proxy.ServerStats{FailedAt: 5, Skipped: true}, "state out until forever by root@10.0.0.11"},
+		{"its time is over", state.Server{OutUntil: now - 1}, proxy.ServerStats{}, "state up"},
+		{"retired", state.Server{Address: state.Address{Host: "0.0.0.0", IP: netip.MustParseAddr("0.0.0.0")}}, proxy.ServerStats{}, "state unused"},
+		{"a name that has no address yet", state.Server{Address: state.Address{Host: "web1.example"}, Port: 80}, proxy.ServerStats{}, "state unused why unresolved host web1.example"},
 	} {
 		if c.server.Address == (state.Address{}) {
 			c.server.Address, c.server.Port = state.Address{Host: "10.0.0.1", IP: netip.MustParseAddr("10.0.0.1")}, 80
 		}
 		l := &serverLines{
 			Service: &state.Service{Name: "web", Settings: state.Defaults(), Servers: []state.Server{c.server}},
-			figures: []proxy.ServerStats{c.figures}, now: now, wall: state.Time(now).Time().UTC(), ambiguous: c.mixed, probed: true,
+			figures: []proxy.ServerStats{c.figures}, now: now, wall: state.Time(now).Time().UTC(), probed: true,
 			takenOutBy: map[int]string{0: "root@10.0.0.11"},
 		}
 		if got := l.condition(0); got != c.want {

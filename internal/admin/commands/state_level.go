@@ -2,7 +2,6 @@ package commands
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -28,17 +27,6 @@ func (s standaloneNode) raiseLevelNow(ctx context.Context, by string) (state.Lev
 		return state.NewestLevel, nil
 	}
 	return state.NewestLevel, s.Change(ctx, by, []state.Op{state.SetLevel{Level: state.NewestLevel}}, func(*config.Local) {}, false)
-}
-
-// raiseLevelOp refuses: only the leader raises the level, once all nodes support it.
-func (m memberNode) raiseLevelOp(state.Level) (state.Op, error) {
-	return nil, errors.New(m.levelText())
-}
-
-// levelText describes the state level, and why it has not risen.
-func (h *Handler) levelText() string {
-	s := &clusterStatus{NodeStatus: h.node.Status(), KnowsSettings: h.Ready() == nil}
-	return s.level()
 }
 
 // level describes the current state level, and what the next one waits for.

@@ -61,7 +61,6 @@ func TestMistakesInTheFileOfTokens(t *testing.T) {
 		"oncall operate “" + someToken + "”":           "line 1: the token is in quotes",
 		"oncall operate " + someToken + "\u200b":       "line 1: the token has an invisible character",
 		"oncall operate " + someToken + " Anna":        "line 1: expected NAME LEVEL TOKEN",
-		"\xff\xfe#\x00\n\x00":                          "UTF-16",
 		"oncall operate 12345":                         "less than 20 characters",
 		"a read " + someToken + "\nb all " + someToken: "line 2: an earlier line has the same token",
 		strings.Repeat("# long\n", tokensSize):         "more than",

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
 	"errors"
@@ -12,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"pen/internal/base/plaintext"
 )
 
 // Level is what a peer may do. Each level includes the permissions of the lower levels.
@@ -88,11 +89,8 @@ func ReadTokens(file string) (Tokens, error) {
 
 // parseTokens never quotes a line in an error: it may contain a token.
 func parseTokens(text []byte) (all Tokens, err error) {
-	if bytes.IndexByte(text, 0) >= 0 {
-		return nil, errors.New("UTF-16 text or zero bytes, expected UTF-8: save it with that encoding")
-	}
 	n := 0
-	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
+	for line := range strings.Lines(plaintext.Of(text)) {
 		n++
 		words, err := tokenWords(line)
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 	"pen/internal/admin/facts"
 )
 
-// The queries between nodes. An older version answers them with an error.
+// The queries between nodes.
 const (
 	Question    = "doctor " // what all of them begin with
 	askExamine  = Question + "examine"
@@ -180,8 +180,6 @@ func (d *Doctor) probePath(ctx context.Context, m *cluster.MemberStatus) (found 
 	switch err := ask(askHello); {
 	case errors.As(err, &refused) && refused.Reason == cluster.WrongKey:
 		return nil, nil // the path works, and the list of problems has the key
-	case errors.Is(err, cluster.ErrOldNode), err != nil && strings.Contains(err.Error(), "is not understood"):
-		return nil, errors.New("it runs an older version, which cannot be asked")
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return []facts.Problem{{
 			Text: fmt.Sprintf("nothing listens on %s port %d", label(m), m.Addr.Port()),

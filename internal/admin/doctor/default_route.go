@@ -10,9 +10,6 @@ import (
 const (
 	noDefaultRoute4 = "no IPv4 default route"
 	noDefaultRoute6 = "no IPv6 default route"
-
-	// defaultRoutesSince is the first state level whose programs report these impairments.
-	defaultRoutesSince = 5
 )
 
 // noDefaultRoute finds the families of the virtual addresses that have no default route.

@@ -19,7 +19,6 @@ func TestMissingDefaultRouteImpairsBesideANodeWithOne(t *testing.T) {
 		{"a drained holder has one", "fd00::10/64", otherNode{level: 5, answers: sound, ineligible: true, drainedHolder: true}, noDefaultRoute6},
 		{"another family", "10.0.0.10/24", otherNode{level: 5, answers: sound}, ""},
 		{"no node has one", "fd00::10/64", otherNode{level: 5, answers: same}, ""},
-		{"an older node does not say", "fd00::10/64", otherNode{level: 4, answers: sound}, ""},
 	} {
 		var l config.Local
 		l.VIPs = []config.VIP{{Prefix: netip.MustParsePrefix(c.vip)}}

@@ -5,12 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
-	"strings"
 )
-
-// firewallManagersSince is the state level from which a node understands firewalld and ufw. An older
-// one may drop the same ports unawares, and deferring to it would leave it without a successor.
-const firewallManagersSince = 6
 
 // impairment returns why this node should leave the virtual addresses to another, or "". question is
 // how the others are asked for their impairments.
@@ -31,15 +26,9 @@ func (d *Doctor) impairment(ctx context.Context, question string) string {
 		}
 		theirs, err := d.impairmentsOf(ctx, m.ID.String(), question)
 		if err != nil {
-			continue // an older version may have the same rules
+			continue // it may have the same rules
 		}
 		onlyHere := without(own, theirs)
-		if m.StateVersion < defaultRoutesSince {
-			onlyHere = without(onlyHere, []string{noDefaultRoute4, noDefaultRoute6})
-		}
-		if m.StateVersion < firewallManagersSince {
-			onlyHere = slices.DeleteFunc(onlyHere, func(s string) bool { return strings.HasPrefix(s, firewallImpairment) })
-		}
 		if len(onlyHere) > 0 && len(without(theirs, own)) == 0 {
 			return onlyHere[0]
 		}

@@ -115,24 +115,6 @@ func TestAFindingImpairsOnlyBesideABetterNode(t *testing.T) {
 	}
 }
 
-func TestAFirewallDefersOnlyToANodeThatSeesAsMuch(t *testing.T) {
-	const finding = firewallImpairment + "port 80"
-	for level, want := range map[uint32]string{firewallManagersSince - 1: "", firewallManagersSince: finding} {
-		synctest.Test(t, func(t *testing.T) {
-			other := hasImpairments("null")
-			other.level = level
-			d, impaired := watched(t, other, check{name: "firewall", impairs: true, run: func(*machine) ([]facts.Problem, error) {
-				return []facts.Problem{{Impairment: finding}}, undecidedError("port 443")
-			}})
-			time.Sleep(often + confirmAfter)
-			synctest.Wait()
-			if got, err := impaired.Load(), d.recheck(); got != want || err != nil {
-				t.Errorf("beside level %d: impaired %q, want %q; error %v", level, got, want, err)
-			}
-		})
-	}
-}
-
 func TestACostlyCheckRunsLessOften(t *testing.T) {
 	for _, c := range []struct {
 		cost   time.Duration

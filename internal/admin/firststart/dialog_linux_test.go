@@ -14,7 +14,7 @@ import (
 
 func TestTheDialogueOffersStoredConfig(t *testing.T) {
 	const (
-		site     = "edition 2027.1\nlisten 80\nserver server1 10.0.1.1:80\n" + checked
+		site     = "listen 80\nserver server1 10.0.1.1:80\n" + checked
 		complete = "--peers 10.0.0.11,10.0.0.12,10.0.0.13 --vip 10.0.0.10/24 80 10.0.1.1"
 	)
 	for _, c := range []struct {

@@ -169,7 +169,6 @@ func render(ctx context.Context, line *config.CommandLine, file string) (string,
 	if line.Sets("cluster") {
 		fmt.Fprintln(&text, "# All nodes have the same file.")
 	}
-	fmt.Fprintln(&text, config.Edition)
 	_, err = draft.WriteTo(&text)
 	return strings.Replace(text.String(), "\n\n", "\n", 1), err
 }

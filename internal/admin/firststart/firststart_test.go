@@ -63,8 +63,7 @@ func (d *desk) leftNothing() {
 	}
 }
 
-const cluster3 = `edition 2027.1
-cluster pen
+const cluster3 = `cluster pen
 cluster_key cluster.key
 peers 10.0.0.11 10.0.0.12 10.0.0.13
 vip 10.0.0.10/24
@@ -81,11 +80,11 @@ const checked = "health tcp\n"
 func TestTheCommandLineBecomesAFile(t *testing.T) {
 	const plain = "listen 80\nserver server1 10.0.1.1:80\n" + checked
 	for want, args := range map[string][]string{
-		"edition 2027.1\n" + plain: {"80", "10.0.1.1"},
-		"edition 2027.1\nhttp\n" + plain + "http_reuse\nresponse_timeout 60\n":    {"-H", "80", "10.0.1.1"},
-		"edition 2027.1\nhttp\nno http_reuse\n" + plain + "response_timeout 60\n": {"-H", "--no-http-reuse", "80", "10.0.1.1"},
+		plain: {"80", "10.0.1.1"},
+		"http\n" + plain + "http_reuse\nresponse_timeout 60\n":    {"-H", "80", "10.0.1.1"},
+		"http\nno http_reuse\n" + plain + "response_timeout 60\n": {"-H", "--no-http-reuse", "80", "10.0.1.1"},
 		cluster3: {"--vip", "10.0.0.10/24", "--peers", "10.0.0.11,10.0.0.12,10.0.0.13", "80", "10.0.1.1", "10.0.1.2:8080"},
-		"edition 2027.1\nidle_timeout 60\nroundrobin\nlisten 127.0.0.2:443\nserver server1 localhost:443 max 10 hard 20\nserver server2 /run/x\n" + checked: {"--idle-timeout", "60", "-r", "127.0.0.2:443", "localhost:443:10:20", "/run/x"},
+		"idle_timeout 60\nroundrobin\nlisten 127.0.0.2:443\nserver server1 localhost:443 max 10 hard 20\nserver server2 /run/x\n" + checked: {"--idle-timeout", "60", "-r", "127.0.0.2:443", "localhost:443:10:20", "/run/x"},
 	} {
 		d := newDesk(t, args...)
 		if err := Run(t.Context(), d.cfg); err != nil {

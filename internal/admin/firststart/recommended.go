@@ -11,7 +11,7 @@ import (
 	"pen/state"
 )
 
-// addRecommended adds what a new service should have, and the edition leaves out because it does not
+// addRecommended adds what a new service should have, and is no default because it does not
 // suit every server. A keyword that the command line mentions is left to it.
 func addRecommended(ctx context.Context, draft *config.Draft, line *config.CommandLine) error {
 	statements := line.With(nil)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"pen/internal/base/plaintext"
 	"pen/internal/config"
 )
 
@@ -78,9 +79,9 @@ func newSource(name string, data []byte) (*source, error) {
 	if len(data) > maxSource {
 		return nil, fmt.Errorf("%s: more than %d bytes", name, maxSource)
 	}
-	text, err := config.PlainText(data)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
+	text := plaintext.Of(data)
+	if strings.Contains(text, "\x00") {
+		return nil, fmt.Errorf("%s: has zero bytes, expected text", name)
 	}
 	if !strings.Contains(text, "\n") { // old Mac files end their lines with CR alone
 		text = strings.ReplaceAll(text, "\r", "\n")

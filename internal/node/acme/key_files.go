@@ -9,6 +9,7 @@ import (
 
 	rfc8555 "github.com/mholt/acmez/v3/acme"
 
+	"pen/internal/base/plaintext"
 	"pen/internal/node/acme/txtrecord"
 	"pen/proxy"
 	"pen/state"
@@ -81,7 +82,7 @@ func readKey(stored *state.Files, use state.PasswordUse) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%v: %w", use.Option(), err)
 	}
-	text := strings.TrimPrefix(string(contents), "\ufeff")
+	text := plaintext.Of(contents)
 	if use.Protocol == state.UseTSIG {
 		_, err = txtrecord.ParseKey(text)
 	} else {

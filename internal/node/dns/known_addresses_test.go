@@ -60,7 +60,7 @@ func TestStartWithoutNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if ops := state.Merge(last.View, want, have, state.NewestLevel); len(ops) > 0 {
+	if ops := state.Merge(last.View, want, have); len(ops) > 0 {
 		t.Errorf("the file has not changed, and yet: %v", ops)
 	}
 

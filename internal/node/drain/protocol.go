@@ -23,11 +23,9 @@ type request struct {
 	Check []vip.Endpoint `json:"check,omitempty"`
 	// Expect says that the addresses are about to move to the node.
 	Expect *move `json:"expect,omitempty"`
-	// Rejoin asks the holder to forward the sender's list from now on. 1.4.0 takes it for the empty
-	// request, and so forwards nothing.
+	// Rejoin asks the holder to forward the sender's list from now on.
 	Rejoin bool `json:"rejoin,omitempty"`
-	// Store asks the holder for Config.Store, and for what it has applied then. 1.5.0 takes it for the
-	// empty request.
+	// Store asks the holder for Config.Store, and for what it has applied then.
 	Store bool `json:"store,omitempty"`
 }
 
@@ -45,7 +43,7 @@ type reply struct {
 	// Forwards says that the holder forwards the asker's packets. If not, the grant serves only to
 	// reset its connections.
 	Forwards bool `json:"forwards,omitempty"`
-	// Applied is the holder's Config.Applied. 1.4.0 leaves it out.
+	// Applied is the holder's Config.Applied.
 	Applied uint64 `json:"applied,omitempty"`
 }
 

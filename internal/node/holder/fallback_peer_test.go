@@ -13,7 +13,7 @@ func TestWhenAChallengerProbesAndTakesOver(t *testing.T) {
 	promised := func(p *two) {
 		p.fast = true
 		p.seen.Follows = true
-		p.seen.KeepsToHoldLimit = true
+		p.seen.ProcessHasReported = true
 		p.seen.HearsUs = true
 	}
 	for _, c := range []struct {

@@ -13,8 +13,6 @@ const (
 	// sharedFaultTime is how long the other nodes get to report the same fault. A certificate expires on
 	// all of them at once, and a move would gain nothing.
 	sharedFaultTime = 3 * time.Second
-	// serviceFaultsSince is the state version from which nodes report expired certificates.
-	serviceFaultsSince = 6
 )
 
 // serviceFaults is what keeps some services of this node from working. It never keeps the node from
@@ -55,9 +53,9 @@ func (o *Owner) serviceImpairment() cluster.Impairment {
 	switch unapplied := strings.Join(failures, "; "); {
 	case unapplied != "" && !anyWorks:
 		return cluster.Impairment{Cause: cluster.Unserving, Text: unapplied}
-	case unapplied != "" && (o.anycast == nil || o.anotherServesMore(0)): // anycast has no leader to choose the best
+	case unapplied != "" && (o.anycast == nil || o.anotherServesMore()): // anycast has no leader to choose the best
 		return cluster.Impairment{Cause: cluster.ServiceFailed, Text: unapplied}
-	case len(expired) == 0 || !o.anotherServesMore(serviceFaultsSince):
+	case len(expired) == 0 || !o.anotherServesMore():
 		return cluster.Impairment{}
 	}
 	i := cluster.Impairment{Cause: cluster.Degraded, Text: "expired certificate: " + expired[0]}
@@ -79,9 +77,9 @@ func (o *Owner) serviceFailures() []string {
 	return strings.Split(err.Error(), "\n")
 }
 
-// anotherServesMore reports whether another node, whose state version is at least since, could take this
+// anotherServesMore reports whether another node could take this
 // node's clients, and has fewer service faults.
-func (o *Owner) anotherServesMore(since uint32) bool {
+func (o *Owner) anotherServesMore() bool {
 	if time.Since(o.services.roseAt) < sharedFaultTime {
 		return false
 	}
@@ -93,6 +91,6 @@ func (o *Owner) anotherServesMore(since uint32) bool {
 	}
 	return slices.ContainsFunc(rivals, func(m cluster.MemberStatus) bool {
 		able := m.Announcing || m.Fitness.Serves()
-		return !m.Self && able && m.StateVersion >= since && m.Fitness.ServiceFaults < o.services.count
+		return !m.Self && able && m.Fitness.ServiceFaults < o.services.count
 	})
 }

@@ -37,7 +37,6 @@ func TestAnExpiredCertificateImpairsOnlyBesideABetterNode(t *testing.T) {
 		{"a renewed one", cluster.Fitness{Capacity: all}, 6, cluster.Degraded},
 		{"the same one", cluster.Fitness{Capacity: all, ServiceFaults: 1}, 6, ""},
 		{"a witness", cluster.Fitness{}, 6, ""},
-		{"an older version", cluster.Fitness{Capacity: all}, 5, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld()
@@ -76,7 +75,7 @@ func TestAnycastWithdrawsForAServiceOnlyBesideABetterNode(t *testing.T) {
 
 // The leader chooses among impaired nodes by the cause and the count.
 func TestHowServiceFaultsAreRanked(t *testing.T) {
-	better := cluster.MemberStatus{Fitness: cluster.Fitness{Capacity: cluster.Capacity{All: true}}, StateVersion: serviceFaultsSince}
+	better := cluster.MemberStatus{Fitness: cluster.Fitness{Capacity: cluster.Capacity{All: true}}}
 	self := better // as last reported
 	self.Self = true
 	for _, c := range []struct {
@@ -123,7 +122,7 @@ func TestASecondExpiredCertificateDoesNotLiftTheImpairment(t *testing.T) {
 		w := newWorld()
 		s, o, end := runOwner(t, w, kernel{w})
 		defer end()
-		better := cluster.MemberStatus{Fitness: cluster.Fitness{Capacity: cluster.Capacity{All: true}}, StateVersion: serviceFaultsSince}
+		better := cluster.MemberStatus{Fitness: cluster.Fitness{Capacity: cluster.Capacity{All: true}}}
 		for _, expired := range [][]string{{"www.pem"}, {"www.pem", "shop.pem"}} {
 			s.locked(func() {
 				s.members = []cluster.MemberStatus{better}

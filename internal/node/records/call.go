@@ -20,7 +20,7 @@ var ErrNoHandler error = remoteError("it does not answer such requests")
 // Call sends a request to the peer's handler and returns its reply, or the text of its error. It
 // uses a kept connection that carries no table, and returns when ctx ends, or after two seconds of
 // silence. If a kept connection turns out to be broken the request is sent again, so the handler may
-// see it twice. Call fails at once with cluster.ErrOldNode or cluster.ErrNotAlive.
+// see it twice. Call fails at once with cluster.ErrNotAlive.
 func (x *Exchange) Call(ctx context.Context, peer cluster.ID, t Topic, request []byte) ([]byte, error) {
 	if len(request) > MaxValue {
 		return nil, fmt.Errorf("request of %d bytes, the limit is %d", len(request), MaxValue)

@@ -9,6 +9,7 @@ package records
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync"
 	"time"
@@ -137,7 +138,7 @@ func (x *Exchange) serve(ctx context.Context, from cluster.ID, s *stream) {
 	switch kind, topic, err := s.readOpening(); {
 	case err != nil:
 	case topic >= topics || (kind != forTable && kind != forCalls):
-		_ = s.writeReply(nil, cluster.ErrOldNode) // the stream ends either way
+		_ = s.writeReply(nil, errors.ErrUnsupported) // the stream ends either way
 	case kind == forTable:
 		x.receive(route{from, topic}, s)
 	default:

@@ -320,7 +320,7 @@ func TestConfirmReportsWhyNot(t *testing.T) {
 		b.setBefore(nil)
 		confirm(t, table, idB)
 		b.wantCalls(t, "replace +0 -0", "replace +1 -0")
-		for _, want := range []error{cluster.ErrOldNode, cluster.ErrNotAlive} {
+		for _, want := range []error{cluster.ErrNotAlive} {
 			w.set(idB, want)
 			if err := table.Confirm(t.Context(), idB); !errors.Is(err, want) || !errors.Is(table.Peers()[idB].Err, want) {
 				t.Errorf("got %v, want %v", err, want)

@@ -26,7 +26,7 @@ func (n *node) inputWithoutDNS(text string) Input {
 	var err error
 	in.Statements, err = config.ParseFile(n.line.Local.File)
 	n.must(err)
-	in.Complete, err = n.line.WithSavedDefaults(in.Statements, n.local.Clustered(), in.UsableLevel)
+	in.Complete, err = n.line.WithSavedDefaults(in.Statements, n.local.Clustered())
 	n.must(err)
 	in.Plan, err = in.Planner.Plan(n.t.Context(), n.line.With(in.Statements))
 	n.must(err)

@@ -14,13 +14,6 @@ import (
 // State is the replicated state of a node, as far as a merge depends on it.
 type State struct {
 	View *state.View
-	// UsableLevel is the highest state level that an operation may need.
-	UsableLevel state.Level
-	// Starting says that the node does not know its cluster's settings yet, so the level may still rise.
-	Starting bool
-	// Raising says that a new cluster has left the first level, and its services are to get the
-	// limits that were held back.
-	Raising bool
 	// NewLines are the settings that the files did not mention when they were last read, if that is known.
 	NewLines []state.Set
 	// LastImpliedHash is config.Plan.ImpliedHash of the files when they were last read, if that is known.
@@ -54,14 +47,28 @@ func (f State) MergeAtStart(plan *config.Plan) ([]state.Op, []state.Conflict, er
 	for _, c := range conflicts {
 		want = want.WithList(c.List, before.List(c.List))
 	}
-	merge := state.Merge
-	if f.Raising { // the new default of hash is not the operator's choice of a method
-		merge = state.Overwrite
+	if before, err = withImplied(before, f.View, plan.Implied, true); err != nil {
+		return nil, nil, err
 	}
 	before = state.KeepChosenMethods(before, want, f.View, plan.ImpliedHash, f.LastImpliedHash)
 	before = state.Restate(before, want, f.View, f.NewLines)
-	ops, err := f.complete(plan, want, merge(before, want, f.View, f.UsableLevel))
+	ops, err := f.complete(plan, want, state.Merge(before, want, f.View))
 	return ops, conflicts, err
+}
+
+// MergeImplied is Merge for the plan's implied lines alone. It gives settings that an earlier version has
+// stored the defaults of this one, and applies no edit of the files.
+func (f State) MergeImplied(plan *config.Plan) ([]state.Op, error) {
+	seed, err := LastFileSettings(f.View)
+	if err != nil {
+		return nil, err
+	}
+	before, errBefore := withImplied(seed, f.View, plan.Implied, true)
+	want, err := withImplied(seed, f.View, plan.Implied, false)
+	if err := errors.Join(errBefore, err); err != nil {
+		return nil, err
+	}
+	return f.complete(&config.Plan{}, want, state.Merge(before, want, f.View))
 }
 
 // overwrite is Merge for a file that wins anyway.
@@ -70,7 +77,7 @@ func (f State) overwrite(plan *config.Plan) ([]state.Op, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.complete(plan, want, state.Overwrite(before, want, f.View, f.UsableLevel))
+	return f.complete(plan, want, state.Overwrite(before, want, f.View))
 }
 
 // versions returns the settings of the files when they were last read, and now.
@@ -127,12 +134,12 @@ func NewLines(last, now *config.Plan) (lines []state.Set) {
 		return state.Set{Service: s.Service, Option: s.Option}
 	}
 	known := map[state.Set]bool{}
-	for _, op := range last.Ops {
+	for _, op := range last.Ops[:len(last.Ops)-len(last.Implied)] {
 		if set, ok := op.(state.Set); ok {
 			known[keyOf(set)] = true
 		}
 	}
-	for _, op := range now.Ops {
+	for _, op := range now.Ops[:len(now.Ops)-len(now.Implied)] {
 		set, ok := op.(state.Set)
 		implied := set.Option == state.OptHash && slices.Contains(now.ImpliedHash, set.Service)
 		if ok && !implied && !known[keyOf(set)] {
@@ -140,4 +147,27 @@ func NewLines(last, now *config.Plan) (lines []state.Set) {
 		}
 	}
 	return lines
+}
+
+// withImplied returns base, the file as last read, with those of the implied operations whose setting
+// it leaves unset. With onlyChosen, it takes only those whose setting a command has changed in have. A
+// merge from that result does not see the new default as an edit, and so keeps the command's value.
+func withImplied(base, have *state.View, implied []state.Op, onlyChosen bool) (*state.View, error) {
+	unset := state.Defaults()
+	return base.Preview(state.Command{Ops: slices.DeleteFunc(slices.Clone(implied), func(o state.Op) bool {
+		var isUnset, chosen bool
+		switch o := o.(type) {
+		case state.Set:
+			if o.Option.Global() {
+				isUnset, chosen = base.Global.Get(o.Option) == new(state.Global).Get(o.Option), have.Global.Get(o.Option) != base.Global.Get(o.Option)
+			} else if b, h := base.Service(o.Service), have.Service(o.Service); b != nil && h != nil {
+				isUnset, chosen = b.Get(o.Option) == unset.Get(o.Option), h.Get(o.Option) != b.Get(o.Option)
+			}
+		case state.SetHeader:
+			if b, h := base.Service(o.Service), have.Service(o.Service); b != nil && h != nil {
+				isUnset, chosen = len(b.Headers.Of(o.Rule.Header())) == 0, len(h.Headers.Of(o.Rule.Header())) > 0
+			}
+		}
+		return !isUnset || (onlyChosen && !chosen)
+	})})
 }

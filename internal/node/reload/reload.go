@@ -90,11 +90,9 @@ func (in *Input) planWithFileLast(ctx context.Context) (*config.Plan, error) {
 	return plan, err
 }
 
-// applyOnTop returns the plan for the file, applied to the result of a merge. The node stands alone,
-// so it will raise the level as needed.
+// applyOnTop returns the plan for the file, applied to the result of a merge.
 func (in *Input) applyOnTop(ctx context.Context, merge, implied []state.Op) (*config.Plan, error) {
-	raise := []state.Op{state.SetLevel{Level: state.RequiredLevel(slices.Concat(merge, implied))}}
-	merged, err := in.View.Preview(state.Command{Time: state.At(in.Now), Ops: append(raise, merge...)})
+	merged, err := in.View.Preview(state.Command{Time: state.At(in.Now), Ops: merge})
 	if err != nil {
 		return nil, err
 	}

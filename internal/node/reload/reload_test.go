@@ -38,14 +38,14 @@ func (n *node) input(text string) Input {
 	n.t.Helper()
 	n.must(os.WriteFile(n.line.Local.File, []byte(text+"\n"), 0o600))
 	in := Input{
-		State: State{View: n.machine.View(), UsableLevel: state.NewestLevel}, Local: n.local, Line: n.line,
+		State: State{View: n.machine.View()}, Local: n.local, Line: n.line,
 		Planner: config.Planner{View: state.New().View(), Local: n.line.Local},
 		Check:   func(*config.Plan, []config.Statement) error { return nil },
 	}
 	var err error
 	in.Statements, err = config.ParseFile(n.line.Local.File)
 	n.must(err)
-	in.Complete, err = n.line.WithSavedDefaults(in.Statements, n.local.Clustered(), in.UsableLevel)
+	in.Complete, err = n.line.WithSavedDefaults(in.Statements, n.local.Clustered())
 	n.must(err)
 	in.Plan, err = in.Planner.Plan(n.t.Context(), n.line.With(in.Statements))
 	n.must(err)

@@ -27,15 +27,11 @@ func (n *node) do(line string) {
 }
 
 // reload returns the operations that it has applied, through their encoding.
-func (n *node) reload(text string, level state.Level) []state.Op {
+func (n *node) reload(text string) []state.Op {
 	n.t.Helper()
 	in := n.input(text)
-	in.UsableLevel = level
 	ops, err := Ops(n.t.Context(), in)
 	n.must(err)
-	if need := state.RequiredLevel(ops); need > level {
-		n.t.Fatalf("%v needs level %d", ops, need)
-	}
 	b, err := state.Command{Ops: ops}.Append(nil)
 	n.must(err)
 	n.must(n.machine.ApplyBytes(b).Err)
@@ -106,20 +102,19 @@ func editAtRandom(t *rapid.T, before []*modelServer, next func() int) (after []*
 // Clients, connections and cookies belong to the slot, see TestRenumberedServers in test/process.
 func TestServersKeepTheirIdentityInRandomEdits(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
-		level := state.Level(rapid.IntRange(5, 6).Draw(r, "level"))
 		n, serial := started(t, config.Local{DataDir: rapid.SampledFrom([]string{"", "data"}).Draw(r, "data_dir")}, ""), 0
 		var servers []*modelServer
 		for range 6 {
 			servers = editAtRandom(r, servers, func() int { serial++; return serial })
 			text := fileOf(servers)
-			r.Log(text, n.reload(text, level))
+			r.Log(text, n.reload(text))
 			s := n.machine.View().Service("")
 			if len(s.Slots()) != len(servers) {
 				r.Fatalf("got %d servers, want %d", len(s.Slots()), len(servers))
 			}
 			for _, v := range servers {
 				claimed := slices.ContainsFunc(servers, func(o *modelServer) bool { return o.number == v.shownNumber })
-				v.check(r, s, level, claimed)
+				v.check(r, s, claimed)
 				switch rapid.IntRange(0, 4).Draw(r, "command") {
 				case 1:
 					v.maint = true
@@ -130,12 +125,12 @@ func TestServersKeepTheirIdentityInRandomEdits(t *testing.T) {
 				}
 			}
 			n.restart()
-			if again := n.reload(text, level); len(again) > 0 {
+			if again := n.reload(text); len(again) > 0 {
 				r.Fatalf("the same file again: %v", again)
 			}
 			file, err := LastFileSettings(n.machine.View())
 			n.must(err)
-			reverted, err := n.machine.View().Preview(state.Command{Ops: state.Merge(n.machine.View(), file, n.machine.View(), level)})
+			reverted, err := n.machine.View().Preview(state.Command{Ops: state.Merge(n.machine.View(), file, n.machine.View())})
 			n.must(err)
 			if d := config.Differences(file, reverted); len(d) > 0 || !slices.Equal(reverted.Service("").Slots(), s.Slots()) {
 				r.Fatalf("after a revert: %v in the slots %v", d, reverted.Service("").Slots())
@@ -145,7 +140,7 @@ func TestServersKeepTheirIdentityInRandomEdits(t *testing.T) {
 }
 
 // check compares v with its server in s, and notes where that is.
-func (v *modelServer) check(t *rapid.T, s *state.Service, level state.Level, numberClaimed bool) {
+func (v *modelServer) check(t *rapid.T, s *state.Service, numberClaimed bool) {
 	slot := slices.IndexFunc(s.Servers, func(o state.Server) bool { return int(o.Port) == v.port })
 	if slot < 0 {
 		t.Fatalf("%+v is missing", v)
@@ -155,7 +150,7 @@ func (v *modelServer) check(t *rapid.T, s *state.Service, level state.Level, num
 		t.Fatalf("%+v has the name %q, state %v, out until %d", v, got.Name, got.State, got.OutUntil)
 	case v.number != state.None && number != v.number, v.number == state.None && v.running && !numberClaimed && number != v.shownNumber:
 		t.Fatalf("%+v has the number %d", v, number)
-	case v.running && slot != v.slot && (level >= 6 || number == v.shownNumber):
+	case v.running && slot != v.slot:
 		t.Fatalf("%+v has moved to slot %d", v, slot)
 	}
 	v.running, v.slot, v.shownNumber = true, slot, s.Numbers.Of(slot)
@@ -202,7 +197,7 @@ func TestServersAtAReload(t *testing.T) {
 			for command := range strings.Lines(lines(c.commands)) {
 				n.do(command)
 			}
-			n.reload(lines(c.after), state.NewestLevel)
+			n.reload(lines(c.after))
 			n.restart()
 			s, brief := n.machine.View().Service(""), strings.NewReplacer("*0", "", " ready", "")
 			var got []string
@@ -216,7 +211,7 @@ func TestServersAtAReload(t *testing.T) {
 			if got := strings.Join(got, ", "); got != c.want {
 				t.Errorf("got %s, want %s", got, c.want)
 			}
-			if again := n.reload(lines(c.after), state.NewestLevel); len(again) > 0 {
+			if again := n.reload(lines(c.after)); len(again) > 0 {
 				t.Errorf("the same file again: %v", again)
 			}
 		})
@@ -228,7 +223,7 @@ func TestAReloadAfterARestoreRemovesTheRightServer(t *testing.T) {
 	const a, b = "server a 10.0.0.1:1\n", "server b 10.0.0.1:2\n"
 	n, backup := started(t, config.Local{DataDir: "data"}, a+b), started(t, config.Local{}, b+a)
 	n.apply(state.Diff(n.machine.View(), backup.machine.View())...)
-	n.reload(b, state.NewestLevel)
+	n.reload(b)
 	if got := n.machine.View().Service("").Servers; len(got) != 1 || got[0].Name != "b" {
 		t.Errorf("got %+v, want only b", got)
 	}

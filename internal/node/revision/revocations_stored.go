@@ -62,7 +62,7 @@ func (k *Keeper) Salvage(v *state.View, lost state.Command) ([]state.Op, error) 
 		}
 		(&Draft{current: current, Files: &next}).coverReturningLists()
 		add, err = k.Seal(v, &next, add.Revision.By)
-		add.Renewal = v.Level() >= state.RenewalLevel
+		add.Renewal = true
 		return []state.Op{state.IfSeed{Sum: v.SeedSum()}, add}, err
 	}
 	return nil, nil

@@ -71,7 +71,7 @@ func (cfg *serviceConfig) clearsOnRecovery() bool { return cfg.Blacklist == stat
 func (s *Service) ServerUp(v *Server, now state.Time) {
 	failedAt := v.failedAt.Load()
 	over := !v.isTakenOut(now) && !v.isBlacklisted(now, s.config.Load().Blacklist)
-	if failedAt == 0 || (!over && (v.clearableMark.Load() != failedAt || v.hasOperatorMark())) {
+	if failedAt == 0 || (!over && v.clearableMark.Load() != failedAt) {
 		return
 	}
 	s.doubtMarksIfAllFailed(now)

@@ -322,8 +322,8 @@ func (v *Server) clearDown() bool {
 	return d != nil
 }
 
-// forgetOwnVerdict replaces this node's health verdict on v with the replicated one, if the state
-// stores verdicts. Call it when this node stops serving. This node may have been the only one that
+// forgetOwnVerdict replaces this node's health verdict on v with the replicated one.
+// Call it when this node stops serving. This node may have been the only one that
 // could not reach the server, and there may be no new view to correct its verdict.
 func (v *Server) forgetOwnVerdict(cfg *serviceConfig) {
 	v.sync.mu.Lock()
@@ -333,9 +333,7 @@ func (v *Server) forgetOwnVerdict(cfg *serviceConfig) {
 	if cfg.checksRole && v.down.Load() != nil && v.sync.stateDown.Since == 0 {
 		v.firstCheck.Store(&firstCheck{after: time.Now()})
 	}
-	if v.sync.stateHasHealth {
-		v.updateDown(v.sync.stateDown, viewContext{})
-	}
+	v.updateDown(v.sync.stateDown, viewContext{})
 }
 
 // updateDown adopts the replicated health verdict d, unless this node checks v itself. In that case the
@@ -345,7 +343,7 @@ func (v *Server) forgetOwnVerdict(cfg *serviceConfig) {
 // adoptRoleVerdict), or is health.Admitted, which is not the result of any node's check.
 func (v *Server) updateDown(d state.Down, marked viewContext) (outdated bool) {
 	was := v.sync.stateDown
-	v.sync.stateDown, v.sync.stateHasHealth = d, !marked.ambiguous
+	v.sync.stateDown = d
 	if d.Since != 0 && d.Since == v.sync.cleared && !v.watched.Load() {
 		// This node has cleared the verdict d, and is about to replicate that.
 		return false

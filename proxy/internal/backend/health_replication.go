@@ -33,7 +33,6 @@ type failureSync struct {
 	proposedFail       state.Time // the failure mark that we last proposed, until a view has it
 	proposedRecover    state.Time // the failure mark that we proposed to clear, until a view shows that
 	stateDown          state.Down // the server's health verdict in the newest view
-	stateHasHealth     bool       // the state is at level 3 or above, and so stores down and silent
 	cleared            state.Time // Since of the verdict that clearDown last removed
 	resent             bool       // our health verdict was proposed again after the state contradicted it
 	stateSilent        state.Time // Silent.Since in the newest view
@@ -46,7 +45,7 @@ type failureSync struct {
 // reason counts only if it is another kind of cause, as when a database replica that was down only for
 // its role has died.
 func (n *failureSync) lacksDown(now state.Down) bool {
-	return n.stateHasHealth && ((now.Since == 0) != (n.stateDown.Since == 0) || !health.SameCause(now.Reason, n.stateDown.Reason))
+	return (now.Since == 0) != (n.stateDown.Since == 0) || !health.SameCause(now.Reason, n.stateDown.Reason)
 }
 
 // updateFrom applies a new view's data about v, above all its failure mark. An external change of the
@@ -65,9 +64,6 @@ func (v *Server) updateFrom(srv *state.Server, marked viewContext) (outdated boo
 	outdated = v.updateDown(srv.Down, marked)
 	outdated = v.updateSilence(srv.Silent) || outdated
 	failedAt := srv.FailedAt
-	if !marked.ambiguous {
-		v.operatorMark.Store(0)
-	}
 	if failedAt == n.stateFailedAt {
 		return outdated
 	}
@@ -77,9 +73,6 @@ func (v *Server) updateFrom(srv *state.Server, marked viewContext) (outdated boo
 	n.proposedRecover = 0
 	if !echo {
 		v.setFailedAt(failedAt)
-		if marked.ambiguous {
-			v.operatorMark.Store(int64(failedAt))
-		}
 	}
 	return outdated || state.Time(v.failedAt.Load()) != failedAt
 }
@@ -255,7 +248,7 @@ func (fr *failureReporter) command(v *Server) (state.Command, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	failedAt, down, silent := state.Time(v.failedAt.Load()), v.downNow(), v.silentNow()
-	lacksSilence := n.stateHasHealth && silent.Since != n.stateSilent
+	lacksSilence := silent.Since != n.stateSilent
 	if failedAt == n.stateFailedAt && !n.lacksDown(down) && !lacksSilence {
 		return state.Command{}, false
 	}

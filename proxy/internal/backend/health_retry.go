@@ -99,7 +99,7 @@ func (r *retrier) startScheduled(ctx context.Context, now time.Time) (next time.
 		for slot := range cfg.allSlots() {
 			v := slot.server
 			failedAt := state.Time(v.failedAt.Load())
-			if failedAt == 0 || !slot.usable || v.isTakenOut(at) || v.hasOperatorMark() {
+			if failedAt == 0 || !slot.usable || v.isTakenOut(at) {
 				continue
 			}
 			rs := before[v]

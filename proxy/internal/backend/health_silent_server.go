@@ -297,7 +297,7 @@ func (v *Server) updateSilence(d state.Down) (outdated bool) {
 			}
 		}
 	}
-	return n.stateHasHealth && v.silentNow().Since != n.stateSilent
+	return v.silentNow().Since != n.stateSilent
 }
 
 // A server is hanging if minHangingConns connections wait for its first byte and it has sent nothing

@@ -12,7 +12,7 @@ func (s *Service) AllFailed(now state.Time) bool {
 	cfg := s.config.Load()
 	failed, left := false, false
 	for i := range cfg.slots {
-		if v := cfg.slots[i].server; cfg.slots[i].usable && !cfg.mayBeTakenOut(v, now) {
+		if v := cfg.slots[i].server; cfg.slots[i].usable && !v.isTakenOut(now) {
 			marked := v.failedAt.Load() != 0 || v.down.Load() != nil
 			failed, left = failed || marked, left || !marked
 		}

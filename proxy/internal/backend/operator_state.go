@@ -28,18 +28,9 @@ func (v *Server) isTakenOut(now state.Time) bool {
 // with `blacklist`.
 func (v *Server) isDisabled(now state.Time) bool { return int64(now) < v.outUntil.Load() }
 
-// hasOperatorMark reports whether v's failure mark may have been set by an operator. Below state level
-// 3 there is no OutUntil, and operators use the same mark. No successful connect clears such a mark
-// before it expires.
-func (v *Server) hasOperatorMark() bool {
-	failedAt := v.failedAt.Load()
-	return failedAt != 0 && v.operatorMark.Load() == failedAt
-}
-
 // viewContext is what is needed to interpret the marks and verdicts in a view.
 type viewContext struct {
-	ambiguous bool // a failure mark may have been set by an operator: the state level is below 3
-	now       state.Time
+	now state.Time
 
 	judgesSince *time.Time // with single_primary, since when only this node proposes verdicts; or nil
 	primaries   []*Server  // with single_primary, the servers that took new clients before this view

@@ -36,7 +36,7 @@ func (s *Service) pickAmongFailed(cfg *serviceConfig, sel *Selection, client net
 		i := (max(int(sel.index)+1, 0) + step) % len(cfg.slots)
 		slot := &cfg.slots[i]
 		switch v := slot.server; {
-		case !slot.usable || cfg.mayBeTakenOut(v, now) || cfg.isForbidden(v) || !cfg.acls.Permits(slot.acl, client):
+		case !slot.usable || v.isTakenOut(now) || cfg.isForbidden(v) || !cfg.acls.Permits(slot.acl, client):
 		case !cfg.isSkipped(v, now):
 			return s.reserveRecovered(cfg, sel, client, now) // this server is available, so not all have failed
 		default:
@@ -101,7 +101,7 @@ func (s *Service) reserveRecovered(cfg *serviceConfig, sel *Selection, client ne
 // retryFailed reserves a connection on a failed server, unless the client has already made as many
 // attempts as there are failed servers. It lets a successful connect clear the server's failure mark.
 func (cfg *serviceConfig) retryFailed(sel *Selection, slot *serverSlot, failed int, now state.Time) *serverSlot {
-	if slot == nil || !slot.usable || int(sel.tries) >= failed || cfg.mayBeTakenOut(slot.server, now) {
+	if slot == nil || !slot.usable || int(sel.tries) >= failed || slot.server.isTakenOut(now) {
 		return nil
 	}
 	slot.server.clearableMark.Store(slot.server.failedAt.Load())

@@ -31,7 +31,7 @@ func (cfg *serviceConfig) isLeaving(v *Server, now state.Time) bool {
 		// A server rate-limits its ICMP errors per address, so one flow's error has to count for all
 		// flows. With `transparent` each flow gets its own errors, and the server may reject just one
 		// client.
-		return v.isBlacklisted(now, cfg.Blacklist) && (!cfg.Transparent || v.hasOperatorMark())
+		return v.isBlacklisted(now, cfg.Blacklist) && !cfg.Transparent
 	}
 	// A failure mark does not count here: it is about new connections, and this connection works.
 	return cfg.isRelieved(slot, now)

@@ -130,7 +130,7 @@ func (cfg *serviceConfig) awaitedFailure(sel *Selection, client netip.Addr, now 
 	}
 	for slot := range cfg.allSlots() {
 		v := slot.server
-		if slot.usable && slot != cfg.abuse && cfg.isJustNow(v.firstFailure(), now) && !cfg.mayBeTakenOut(v, now) &&
+		if slot.usable && slot != cfg.abuse && cfg.isJustNow(v.firstFailure(), now) && !v.isTakenOut(now) &&
 			(slot == cfg.emergency || cfg.acls.Permits(slot.acl, client)) {
 			since = max(since, v.firstFailure())
 		}
@@ -192,7 +192,7 @@ func (cfg *serviceConfig) hasRetriesLeft(sel *Selection, v *Server, now state.Ti
 // than one client's retries can take.
 func (cfg *serviceConfig) deservesRetries(v *Server, now state.Time) bool {
 	return cfg.Protocol == state.TCP && v.failedAt.Load() != 0 && isWithin(cfg.longestRetries(), v.firstFailure(), now) &&
-		!cfg.mayBeTakenOut(v, now) && !cfg.isDown(v) && cfg.hasRoomForFailed()
+		!v.isTakenOut(now) && !cfg.isDown(v) && cfg.hasRoomForFailed()
 }
 
 // longestRetries returns how long the retries of one client can take.

@@ -18,12 +18,10 @@ import (
 //
 //	                                                  drain  leave  maint  disable  mark  silent  check failed
 //	isTakenOut     retrier, all-down policy           yes    yes    yes    yes      -     -       -
-//	mayBeTakenOut  when all have failed               yes    yes    yes    yes      (1)   -       -
 //	isSkipped      a new client                       yes    yes    yes    yes      yes   (4)     yes
 //	isSkippedBy    a client with affinity to it       -      yes    yes    yes      (2)   (5)     yes
 //	IsLeaving      a kept HTTP connection, a flow     -      yes    yes    yes      (3)   -       yes
 //
-//	(1) if the mark may be an operator's, as before state level 3, see hasOperatorMark
 //	(2) unless this node has yet to confirm the mark, see ignoresMark, or with retries
 //	(3) only a flow
 //	(4) except one client per silentTrialInterval, see maySend
@@ -68,7 +66,7 @@ func (cfg *serviceConfig) isSkippedBy(sel *Selection, v *Server, client netip.Ad
 // has not confirmed the mark yet.
 func (cfg *serviceConfig) ignoresMark(sel *Selection, v *Server, now state.Time) bool {
 	return sel.isReturning() && cfg.retriesFailed && cfg.clearsOnRecovery() && v.isUnconfirmed() &&
-		!cfg.mayBeTakenOut(v, now) && !cfg.isDown(v) && cfg.hasFailed(v, now)
+		!v.isTakenOut(now) && !cfg.isDown(v) && cfg.hasFailed(v, now)
 }
 
 // isReturning reports whether the current candidate is the client's affinity server, untried.
@@ -90,16 +88,10 @@ func (cfg *serviceConfig) hasFailed(v *Server, now state.Time) bool {
 // isMarked reports whether v is skipped because of its failure mark.
 func (cfg *serviceConfig) isMarked(v *Server, now state.Time) bool {
 	seconds := cfg.Blacklist
-	if cfg.retriesFailed && seconds > 0 && !v.hasOperatorMark() {
+	if cfg.retriesFailed && seconds > 0 {
 		seconds += int(ConnectTimeout(&cfg.Settings)/time.Second) + 1 // allow for the retrier's final probe
 	}
 	return v.isBlacklisted(now, seconds) || (seconds > 0 && v.isOnTrial(now))
-}
-
-// mayBeTakenOut reports whether an operator has taken v out, or may have: below state level 3 an
-// operator's mark looks like any other.
-func (cfg *serviceConfig) mayBeTakenOut(v *Server, now state.Time) bool {
-	return v.isTakenOut(now) || (v.hasOperatorMark() && cfg.hasFailed(v, now))
 }
 
 // allFailed reports whether all regular servers have failed, ignoring servers that are taken out. A
@@ -108,7 +100,7 @@ func (cfg *serviceConfig) allFailed(now state.Time) bool {
 	failed := false
 	for i := range cfg.slots {
 		switch v := cfg.slots[i].server; {
-		case !cfg.slots[i].usable || cfg.mayBeTakenOut(v, now):
+		case !cfg.slots[i].usable || v.isTakenOut(now):
 		case !cfg.isUnavailable(v, now):
 			return false
 		default:

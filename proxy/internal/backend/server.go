@@ -57,7 +57,6 @@ type Server struct {
 	failedAt         atomic.Int64  // the mark: state.Time of the failure that last blacklisted the server; 0: none
 	firstMark        atomic.Int64  // state.Time of the first failure mark since the server last had none
 	externalFailedAt atomic.Int64  // the last failure mark set by an operator, another node or an earlier process
-	operatorMark     atomic.Int64  // a failure mark that an operator may have set, see hasOperatorMark
 	outUntil         atomic.Int64  // state.Time until which an operator has taken the server out
 	wanted           atomic.Uint32 // the state.ServerState that an operator has set
 	clearableMark    atomic.Int64  // a value of failedAt that a success may clear before it expires
@@ -102,9 +101,6 @@ func newServer(id serverKey, srv *state.Server, marked viewContext) *Server {
 	v.updateDown(srv.Down, marked)
 	v.updateSilence(srv.Silent)
 	v.setFailedAt(srv.FailedAt)
-	if marked.ambiguous && srv.FailedAt > marked.now {
-		v.operatorMark.Store(int64(srv.FailedAt))
-	}
 	return v
 }
 

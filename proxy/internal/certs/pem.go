@@ -6,6 +6,7 @@ import (
 	"encoding/pem"
 	"fmt"
 
+	"pen/internal/base/plaintext"
 	"pen/proxy/internal/files"
 )
 
@@ -29,12 +30,7 @@ func readPEM(fsys files.Source, name string) (text []byte, faults []error, err e
 // cleanPEM removes byte order marks from the contents of a PEM file, and converts its line ends to LF.
 // faults lists the unreadable blocks.
 func cleanPEM(name string, text []byte) (_ []byte, faults []error) {
-	if len(text) > 1 && ((text[0] == 0xff && text[1] == 0xfe) ||
-		(text[0] == 0xfe && text[1] == 0xff) ||
-		text[0] == 0 != (text[1] == 0)) {
-		return nil, []error{fmt.Errorf("%s: UTF-16 text, expected UTF-8: save it with that encoding", name)}
-	}
-	text = bytes.ReplaceAll(text, []byte(byteOrderMark), nil)
+	text = bytes.ReplaceAll([]byte(plaintext.Of(text)), []byte(byteOrderMark), nil) // cat leaves marks in the middle
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
 	text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 	return text, pemFaults(name, text)

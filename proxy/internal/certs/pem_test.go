@@ -57,7 +57,7 @@ func TestDamagedPEM(t *testing.T) {
 		{"cut off", fmt.Sprintf("ca.pem:%d: %s", lines+1, ends), join(first, second[:200]), 1},
 		{"cut off in the middle", fmt.Sprintf("ca.pem:2: %s", ends), join("# ours\n", second[:200], "\n", first), 1},
 		{"changed", fmt.Sprintf("ca.pem:%d: %s", lines+1, reads), join(first, gap), 1},
-		{"UTF-16", "ca.pem: UTF-16 text, expected UTF-8", inUTF16(first), 0},
+		{"UTF-16", "", inUTF16(first), 1},
 		{"only a half", fmt.Sprintf("ca.pem:1: %s", ends), first[:200], 0},
 		{"DER", "has no PEM block CERTIFICATE: it is DER", one.X509.Raw, 0},
 	} {

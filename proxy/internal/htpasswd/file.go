@@ -19,6 +19,8 @@ import (
 	"unicode"
 
 	hashes "github.com/tg123/go-htpasswd"
+
+	"pen/internal/base/plaintext"
 )
 
 // maxField is htpasswd's own limit for a name and for a password. The cost of some hashes grows with the
@@ -41,7 +43,7 @@ type user struct {
 // Parse reads lines of NAME:HASH. A file without any is valid, and admits nobody.
 func Parse(text []byte) (*File, error) {
 	f, number := &File{users: map[string]*user{}}, 0
-	lines := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(string(text), "\ufeff"))
+	lines := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(plaintext.Of(text))
 	for line := range strings.Lines(lines) {
 		number++
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {

@@ -6,8 +6,6 @@ pen_peers: "{{ pen_nodes | map('extract', hostvars, 'ansible_host') | list }}"
 pen_vip: ""
 # true: the services are in site.conf, which the role applies. false: they are in each pen.conf.
 pen_stored_config: false
-# The edition, such as "2027.1". A new site should have one; it changes the defaults of a running site.
-pen_edition: ""
 # The port of the service default; "" if pen_settings has only named services.
 pen_listen: 80
 # Each is NAME HOST:PORT [KEY VALUE ...]. One written as "address HOST port PORT" gets a number.
