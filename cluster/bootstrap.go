@@ -47,6 +47,8 @@ type bootstrapReply struct {
 	Promised   ident.ID `json:"promised"`
 	Yes        bool     `json:"yes,omitempty"`
 	Unlisted   bool     `json:"unlisted,omitempty"` // the requester is not in the sender's peer list
+	// JoinsOnly says that the sender takes no part in founding a cluster, see Config.CannotFound.
+	JoinsOnly bool `json:"joins_only,omitempty"`
 	// LostPartner says that the sender is one of two voters, and that the other voter was reinstalled.
 	LostPartner bool `json:"lost_partner,omitempty"`
 }
@@ -56,6 +58,7 @@ type bootstrap struct {
 	self            netip.AddrPort
 	listed          []netip.AddrPort // all listed nodes, in list order
 	standaloneState *standaloneState // the state from before clustering, to be imported; nil: none
+	cannotFound     error            // why this node may only join a cluster; nil: it may also found one
 	meta            *storage.MetaFile
 	fullListWait    time.Duration
 	streams         transport.Streams
@@ -117,6 +120,7 @@ func (f *bootstrap) handle(q bootstrapRequest, from ident.ID) bootstrapReply {
 	err := f.meta.Update(func(n *storage.NodeMeta) {
 		switch {
 		case q.Promise != nil && q.Promise.Proposer != from, q.Abort != nil && n.Promise != nil && n.Promise.Proposer != from:
+		case q.Promise != nil && f.cannotFound != nil:
 		case q.Abort != nil &&
 			n.Formation.IsZero() &&
 			!n.BootstrapPending &&
@@ -137,6 +141,7 @@ func (f *bootstrap) handle(q bootstrapRequest, from ident.ID) bootstrapReply {
 		Formation:  n.Formation,
 		Generation: n.Generation,
 		State:      f.standaloneState != nil,
+		JoinsOnly:  f.cannotFound != nil,
 		Yes:        yes && err == nil,
 	}
 	if n.Promise != nil {
@@ -193,26 +198,19 @@ const (
 // nextStep chooses the step from this node's position in the list, its promise and the replies.
 // With stepJoin it also returns the peer whose cluster to join.
 func nextStep(self bootstrapPeer, n storage.NodeMeta, others []bootstrapPeer, listed int) (bootstrapStep, *bootstrapPeer) {
-	var target *bootstrapPeer
-	for i := range others {
-		// After a recovery, nodes of an older generation may still be running.
-		if o := &others[i]; !o.Formation.IsZero() &&
-			(target == nil || (o.Formation == target.Formation && o.Generation > target.Generation)) {
-			target = o
-		}
-	}
-	if target != nil {
+	if target := joinTarget(others); target != nil {
 		return stepJoin, target
 	}
 	if n.Promise != nil && n.Promise.Proposer == n.Node {
 		return stepPropose, nil // finish the proposal in progress
 	}
-	if len(others)+1 < election.Quorum(listed) || n.Promise != nil {
+	founders := slices.DeleteFunc(slices.Clone(others), func(o bootstrapPeer) bool { return o.JoinsOnly })
+	if len(founders)+1 < election.Quorum(listed) || n.Promise != nil {
 		return stepWait, nil
 	}
 	// A node with standalone state takes precedence over list order, or that state would be lost.
 	first := self
-	for _, o := range others {
+	for _, o := range founders {
 		if (o.State && !first.State) || (o.State == first.State && o.index < first.index) {
 			first = o
 		}
@@ -226,6 +224,9 @@ func nextStep(self bootstrapPeer, n storage.NodeMeta, others []bootstrapPeer, li
 // run returns once this node has joined a cluster or has been chosen to bootstrap one. The result
 // is on disk by then.
 func (f *bootstrap) run(ctx context.Context) (err error) {
+	if f.cannotFound != nil && f.meta.Load().Formation.IsZero() {
+		return f.joinOnly(ctx)
+	}
 	var ready time.Time // since when this node has been ready to propose a cluster; zero: it is not
 	for first := true; ; first = false {
 		if n := f.meta.Load(); !n.Formation.IsZero() {

@@ -25,6 +25,47 @@ import (
 //     as a learner, which gets the log but has no vote, and promotes it to voter when it has
 //     caught up. That side is in membership_changes.go.
 
+// joinTarget returns the peer whose cluster to join, or nil if none of them belongs to a cluster.
+func joinTarget(others []bootstrapPeer) *bootstrapPeer {
+	var target *bootstrapPeer
+	for i := range others {
+		// After a recovery, nodes of an older generation may still be running.
+		if o := &others[i]; !o.Formation.IsZero() &&
+			(target == nil || (o.Formation == target.Formation && o.Generation > target.Generation)) {
+			target = o
+		}
+	}
+	return target
+}
+
+// joinOnly is run for a node that must not found a cluster. It returns cannotFound if a majority of
+// the listed nodes has answered, and no cluster has appeared a few seconds later. The node answers
+// during those seconds, so that other such nodes see the majority too, and do not wait for ever.
+func (f *bootstrap) joinOnly(ctx context.Context) error {
+	// Giving up a proposal of the previous process frees the nodes that have promised, see promiseVoid.
+	if n := f.meta.Load(); n.Promise != nil && n.Promise.Proposer == n.Node {
+		if err := f.meta.Update(func(n *storage.NodeMeta) { n.Promise = nil }); err != nil {
+			return err
+		}
+	}
+	var giveUp time.Time // zero until a majority has answered
+	for {
+		others := f.askListed(ctx)
+		if target := joinTarget(others); target != nil {
+			return f.join(target)
+		}
+		if giveUp.IsZero() && len(others)+1 >= election.Quorum(len(f.listed)) {
+			giveUp = time.Now().Add(f.pause + f.fullListWait)
+		}
+		if !giveUp.IsZero() && time.Now().After(giveUp) {
+			return f.cannotFound
+		}
+		if !wait.Sleep(ctx, f.pause) {
+			return ctx.Err()
+		}
+	}
+}
+
 // join records in the metadata that this node belongs to the peer's cluster.
 func (f *bootstrap) join(target *bootstrapPeer) error {
 	if f.standaloneState != nil {

@@ -47,6 +47,11 @@ type Config struct {
 	Preempt time.Duration
 	Version string // the program's version, for the status
 	Digest  uint64 // the configuration file's digest, for the status; zero: none
+	// CannotFound, if not nil, is the reason why no new cluster may begin with this node. It matters
+	// only to a node that belongs to no cluster and has no standalone state to import. Such a node
+	// joins a running cluster, but takes no part in founding one. If a majority of Peers answers and
+	// none of them has a cluster, Run returns this error after a few seconds.
+	CannotFound error
 	// AnswerQuery answers what other nodes ask with Query. It is called by several
 	// goroutines; nil: nothing is answered.
 	AnswerQuery func(ctx context.Context, what string) ([]byte, error)

@@ -85,6 +85,9 @@ func openNode(cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n.bootstrap.standaloneState = standalone
+	if standalone == nil {
+		n.bootstrap.cannotFound = cfg.CannotFound
+	}
 	n.buildParts()
 	n.Fallback.resumes = resumes
 	return n, nil
