@@ -1,12 +1,13 @@
 package health
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
+
+	"pen/internal/base/plaintext"
 )
 
 // Login is who a check logs in as. Without a password, a server that refuses the login passes,
@@ -34,11 +35,11 @@ const MaxPassword = 1024
 // ParsePassword takes a password from the contents of its file: one line, with or without its end.
 // The error quotes nothing.
 func ParsePassword(contents []byte) (Password, error) {
-	line := bytes.TrimRight(contents, "\r\n")
+	line := strings.TrimRight(plaintext.Of(contents), "\r\n")
 	switch {
-	case len(line) == 0:
+	case line == "":
 		return "", errors.New("it is empty")
-	case bytes.ContainsAny(line, "\r\n\x00"):
+	case strings.ContainsAny(line, "\r\n\x00"):
 		return "", errors.New("it must hold the password on one line, and nothing else")
 	}
 	return Password(line), nil

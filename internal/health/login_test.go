@@ -18,7 +18,10 @@ const fullGreeting = "\x47\x00\x00\x00\x0a8.0\x00\x01\x00\x00\x00abcdefgh\x00\x0
 	"\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00ijklmnopqrst\x00mysql_native_password\x00"
 
 func TestParsePassword(t *testing.T) {
-	for contents, want := range map[string]Password{"a b": "a b", " a \n": " a ", "a\r\n": "a", "": "", "\n": "", "a\nb\n": "", "a\x00": ""} {
+	for contents, want := range map[string]Password{
+		"a b": "a b", " a \n": " a ", "a\r\n": "a", "": "", "\n": "", "a\nb\n": "", "a\x00": "",
+		"\ufeffa\r\n": "a", "\xff\xfea\x00\r\x00\n\x00": "a", "\ufeff": "", "caf\xe9": "caf\xe9",
+	} {
 		if got, err := ParsePassword([]byte(contents)); got != want || (err != nil) != (want == "") {
 			t.Errorf("%q: got %q, %v, want %q", contents, string(got), err, string(want))
 		}

@@ -1,18 +1,26 @@
-// Package plaintext turns the bytes of a file that a person has edited into text.
+// Package plaintext turns the bytes of a file that a person has edited into text. A byte order mark
+// selects UTF-8 or UTF-16, and is removed. Text without a mark is not changed.
 package plaintext
 
 import (
 	"io"
+	"strings"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
 
-// Reader returns r without its byte order mark, as UTF-8. Text without a mark is not changed.
-func Reader(r io.Reader) io.Reader { return transform.NewReader(r, unicode.BOMOverride(transform.Nop)) }
+func decoder() transform.Transformer { return unicode.BOMOverride(transform.Nop) }
 
-// Of is Reader for a whole file.
-func Of(b []byte) string {
-	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), b) // invalid input is replaced, not refused
+// Reader returns the text of r.
+func Reader(r io.Reader) io.Reader { return transform.NewReader(r, decoder()) }
+
+// Of returns the text of a whole file.
+func Of(contents []byte) string {
+	text, _, _ := transform.Bytes(decoder(), contents) // invalid input is replaced, not refused
 	return string(text)
 }
+
+// OfJoined is Of for a file that is commonly made by concatenating others. It also removes the marks
+// of the later parts.
+func OfJoined(contents []byte) string { return strings.ReplaceAll(Of(contents), "\ufeff", "") }

@@ -43,7 +43,7 @@ type user struct {
 // Parse reads lines of NAME:HASH. A file without any is valid, and admits nobody.
 func Parse(text []byte) (*File, error) {
 	f, number := &File{users: map[string]*user{}}, 0
-	lines := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(plaintext.Of(text))
+	lines := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(plaintext.OfJoined(text))
 	for line := range strings.Lines(lines) {
 		number++
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {

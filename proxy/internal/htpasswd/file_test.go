@@ -45,6 +45,13 @@ func TestEachHashOfHtpasswd(t *testing.T) {
 	}
 }
 
+func TestJoinedFilesWithByteOrderMarks(t *testing.T) {
+	f := parsed(t, "\ufeff"+strings.ReplaceAll(sample, "\n", "\n\ufeff"))
+	if added, _ := parsed(t, sample).Since(f); len(added) > 0 {
+		t.Errorf("these users are locked out: %q", added)
+	}
+}
+
 func TestMalformedCredentialsAreNotHashed(t *testing.T) {
 	f := parsed(t, sample)
 	for _, value := range []string{"", "Basic", "Basic bQ==", "Basic bTp4!", "Bearer bTp4", string(basic("m", strings.Repeat("x", 256)))} {
