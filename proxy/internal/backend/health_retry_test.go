@@ -307,7 +307,7 @@ func TestAnotherNodesFailureIsConfirmedOnce(t *testing.T) {
 		if tg, ok = w.NextNow(&sel, client, w.now); !ok || tg.index != 2 || sel.ConnectTimeout(&w.config.Load().Settings) <= retryTimeout {
 			t.Errorf("got %+v with patience %v, want C for as long as a connect may take", tg, sel.ConnectTimeout(&w.config.Load().Settings))
 		}
-		w.visits("10.0.0.3", "C")
+		w.visits("10.0.0.3", "A") // without trying B
 		w.goes(2 * retryInterval)
 		w.tried()
 		w.UnconfirmMarks() // the clients went away and came back

@@ -130,7 +130,7 @@ func TestARetiredServerIsNeverChosenAndNeverTried(t *testing.T) {
 	w.visits("10.0.0.1", "B C")
 	w.down[2] = true
 	w.now += 60_000
-	w.visits("10.0.0.2", "C B -")
+	w.visits("10.0.0.2", "B C -")
 	w = newWorld(t, 2)
 	w.visits("10.0.0.1", "B")
 	retire(w, 1)

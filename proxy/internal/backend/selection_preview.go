@@ -48,6 +48,7 @@ func (s *Service) Preview(client netip.Addr, known int, now state.Time) (int, af
 	}
 	sel := s.newSelection(client, 0, known, -1, now, false)
 	hangFilter := s.hangFilterFor(cfg, client, now)
+	s.chooseSubstitute(cfg, &sel, client, now, hangFilter, false)
 	for sel.advance(cfg) {
 		slot := cfg.slot(int(sel.index))
 		if slot != nil && cfg.isEligible(slot, &sel, client, now, hangFilter) && slot.server.conns.Load() < sel.connLimit(slot) {

@@ -74,29 +74,12 @@ func (cfg *serviceConfig) isRelieved(slot *serverSlot, now state.Time) bool {
 	return slot.backup == state.BackupOn && slot.configuredRank() > cfg.activeRank(now)
 }
 
-// failsOverByMethod reports whether the balancing method chooses the substitute when a client's server
-// in the affinity table is unavailable. Otherwise the next eligible slot is the substitute. With backups
-// or weighted round robin, that would give all clients of the unavailable server to the first backup,
-// or to a canary with a small weight.
-func (cfg *serviceConfig) failsOverByMethod() bool {
-	return cfg.hasBackups || cfg.algorithm == balance.WeightedRoundRobin
-}
-
-// needsNewChoice reports whether a client with affinity to the server in slot known is balanced like a
-// new client instead.
-func (cfg *serviceConfig) needsNewChoice(known int, client netip.Addr, now state.Time) bool {
-	if cfg.Stubborn {
-		return cfg.isRelieved(&cfg.slots[known], now)
-	}
-	return cfg.failsOverByMethod() && !cfg.takesBack(known, client, now)
-}
-
 // restartIfOutdated starts a new round over the servers after a failed connect, in two cases. Another
 // connection of the client has found a server meanwhile, and this selection must not move the client
 // away from it. Or the server just tried was the last available one of its rank, so that the servers in
 // reserve, which the round has passed over, now get clients.
 func (s *Service) restartIfOutdated(cfg *serviceConfig, sel *Selection, client netip.Addr, now state.Time) {
-	if sel.tries == 0 || sel.tries == math.MaxUint8 || sel.stage == exhausted || cfg.Stubborn || !cfg.usable(int(sel.index)) {
+	if sel.tries == 0 || sel.tries == maxTries || sel.stage == exhausted || cfg.Stubborn || !cfg.usable(int(sel.index)) {
 		return
 	}
 	if sel.tries == 1 && cfg.RemembersClients() && !sel.isIdler() && sel.clientSlot != byCookie {

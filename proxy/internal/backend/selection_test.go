@@ -64,9 +64,8 @@ func TestARefusedConnectMovesOnAtOnceAndShuns(t *testing.T) {
 	w := newWorld(t, 3)
 	w.down[1] = true
 	w.visits("10.0.0.1", "B C")
-	w.visits("10.0.0.2", "C") // round robin goes on from B, which was its choice
-	w.visits("10.0.0.3", "A")
-	w.visits("10.0.0.4", "C") // B is blacklisted
+	w.visits("10.0.0.2", "A") // C has had its turn as the substitute
+	w.visits("10.0.0.3", "C") // B is blacklisted
 	if n := w.failovers.Load(); n != 1 {
 		t.Errorf("%d failovers, want 1", n)
 	}
@@ -81,7 +80,7 @@ func TestAClientStaysWithTheServerItFailedOverTo(t *testing.T) {
 	w.visits("10.0.0.1", "C")
 }
 
-func TestFailoverGoesByIndexFromTheLastTried(t *testing.T) {
+func TestRoundRobinFailsOverInTurn(t *testing.T) {
 	w := newWorld(t, 5)
 	w.down[1], w.down[2], w.down[4] = true, true, true
 	w.visits("10.0.0.1", "B C D")
@@ -96,7 +95,7 @@ func TestFailoverEndsWithTheFirstChoiceAndIsOneRound(t *testing.T) {
 	w.visits("10.0.0.1", "B C A -")
 	w.visits("10.0.0.1", "A B -") // all have failed: its own, and the one that failed first
 	w.set(state.OptBlacklist, state.Int(0))
-	w.visits("10.0.0.2", "C A B C -") // nobody is ever blacklisted, and still there is an end
+	w.visits("10.0.0.2", "B C A B -") // nobody is ever blacklisted, and still there is an end
 	if got := w.Stats().Refused["no_server"]; got != 3 {
 		t.Errorf("%d refusals, want 3", got)
 	}
@@ -133,7 +132,7 @@ func TestTheEmergencyServerServesWhomNoOtherDoes(t *testing.T) {
 	w.down = map[int]bool{}
 	w.now += 60_000
 	// It is not remembered: the client starts afresh, in turn.
-	w.visits("10.0.0.1", "A")
+	w.visits("10.0.0.1", "B")
 	// All full is the emergency server too.
 	w.limits(0, -1, 0)
 	w.limits(1, -1, 0)
@@ -212,8 +211,7 @@ func TestASuccessLiftsTheMark(t *testing.T) {
 	}
 	w.down[1] = false
 	w.now += 30_000
-	w.visits("10.0.0.2", "A")
-	w.visits("10.0.0.3", "B")
+	w.visits("10.0.0.2", "B")
 	if got := w.ServerStats()[1].FailedAt; got != 0 {
 		t.Errorf("mark %d after a success, want 0", got)
 	}
