@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -371,32 +370,4 @@ func TestDrainBesideTheLastRelease(t *testing.T) {
 	s.moveTo(a)
 	s.awaitDrain(b, n)
 	s.intact("after the move back", ours, theirs)
-}
-
-// Beside a node from before 1.2.0 the move resets connections, and `cluster` says so beforehand.
-func TestNoDrainTowardsAnOlderNode(t *testing.T) {
-	rig.Slow(t)
-	t.Parallel()
-	rig.EachRelease(t, func(t *testing.T, r rig.Release) {
-		if r.Level >= rig.Release120.Level {
-			return
-		}
-		old := r.Bin(t)
-		s := prepare(t)
-		a, b := s.Nodes[0], s.Nodes[1]
-		s.Install(b, old)
-		must(t, s.Start(s.Nodes...))
-		s.well(t)
-		s.moveTo(a)
-		s.awaitStatus(t, a, rig.Patience, b.Name+": ", "upgrade it")
-		c, err := s.Connect(netip.AddrPortFrom(lab.VIP, lab.Port).String(), rig.Patience)
-		must(t, err)
-		defer c.Close()
-		s.moveTo(b)
-		s.awaitOwners(1, b)
-		c.SetReadDeadline(time.Now().Add(rig.Patience))
-		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("the client reads %v, want a reset", err)
-		}
-	})
 }

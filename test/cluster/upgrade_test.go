@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"pen/test/lab"
 	"pen/test/poll"
 	"pen/test/rig"
+	"pen/test/tier"
 )
 
 // exchange ends pen on a node in good order, and starts another build of it.
@@ -31,24 +31,38 @@ func (s *suite) exchange(t testing.TB, n *lab.Node, bin string) {
 	}
 	s.Install(n, bin)
 	must(t, s.Start(n))
-	s.well(t)
+	s.serves(t)
 }
 
-// Three nodes of a released version are upgraded one by one, under load; one goes back
-// meanwhile. What is new is used only when the last one knows it.
+// A cluster of the last release is upgraded node by node under load, goes back, and is upgraded again.
+// What is new is used only when the state level has risen.
 func TestRollingUpgrade(t *testing.T) {
 	rig.Long(t, rig.WatchesClients)
-	t.Run("holder first", func(t *testing.T) { upgrade(t, rig.LastRelease, holderFirst) })
-	t.Run("holder last", func(t *testing.T) { upgrade(t, rig.LastRelease, holderLast) })
-}
-
-func TestRollingUpgradeOfOlderReleases(t *testing.T) {
-	rig.Slow(t)
-	t.Parallel()
-	for _, r := range rig.Releases[:len(rig.Releases)-1] {
-		t.Run(r.Version, func(t *testing.T) { upgrade(t, r, holderFirst) })
+	for _, c := range []struct {
+		site releasedSite
+		next order
+		gate bool // the gate runs it too
+	}{
+		{releasedSite{nodes: 3}, holderFirst, true},
+		{releasedSite{nodes: 3, edition: true}, holderLast, false},
+		{releasedSite{nodes: 3, stored: true}, holderLast, false},
+		{releasedSite{nodes: 3, stored: true, edition: true}, holderFirst, false},
+		{releasedSite{nodes: 2}, holderLast, false},
+		{releasedSite{nodes: 2, edition: true}, holderFirst, false},
+		{releasedSite{nodes: 2, stored: true}, holderFirst, false},
+		{releasedSite{nodes: 2, stored: true, edition: true}, holderLast, true},
+	} {
+		t.Run(c.site.String(), func(t *testing.T) {
+			if !c.gate {
+				tier.OnlyLong(t, "another combination")
+			}
+			upgrade(t, c.site, c.next)
+		})
 	}
 }
+
+// An order returns the node to exchange next, among those that are left.
+type order func(s *suite, left []*lab.Node) *lab.Node
 
 func holderFirst(s *suite, left []*lab.Node) *lab.Node {
 	if holder := s.holder(s.t); slices.Contains(left, holder) {
@@ -67,182 +81,119 @@ func holderLast(s *suite, left []*lab.Node) *lab.Node {
 	return holder
 }
 
-// upgrade exchanges the nodes in an order: next says which of those that are left. Only the last
-// release has the machine to itself, so only it gets full load and a limit on gaps.
-func upgrade(t *testing.T, release rig.Release, next func(s *suite, left []*lab.Node) *lab.Node) {
-	old, now := release.Bin(t), rig.Bin(t)
-	oldLevel, newLevel := strconv.Itoa(release.Level), strconv.Itoa(rig.NewestLevel)
-	s := prepare(t, "no hash")
-	for _, n := range s.Nodes {
-		s.Install(n, old)
+// exchangeAll gives each node another build, and calls between while both builds run.
+func (s *suite) exchangeAll(t testing.TB, bin string, next order, between func(done *lab.Node, left []*lab.Node)) {
+	t.Helper()
+	for left := slices.Clone(s.Nodes); len(left) > 0; {
+		n := next(s, left)
+		left = slices.DeleteFunc(left, func(o *lab.Node) bool { return o == n })
+		s.exchange(t, n, bin)
+		if between != nil && len(left) > 0 {
+			between(n, left)
+		}
 	}
-	must(t, s.Start(s.Nodes...))
-	s.well(t)
-	s.level(t, release.Level)
+}
+
+func upgrade(t *testing.T, site releasedSite, next order) {
+	old, now := rig.LastRelease.Bin(t), rig.Bin(t)
+	oldLevel, newLevel := strconv.Itoa(rig.LastRelease.Level), strconv.Itoa(rig.NewestLevel)
+	s := site.begin(t)
 	w, err := s.Watch(clients)
 	must(t, err)
 	ctx, stop := context.WithCancel(t.Context())
-	alone, load := release == rig.LastRelease, &lab.Load{}
-	if alone {
-		load = s.Load(ctx, 2)
-	}
+	load := s.Load(ctx, 2)
 	t.Cleanup(load.Wait)
 	t.Cleanup(stop)
-	must(t, w.Round())
+	introduceClients(t, w)
 	before, from := s.lapses(t), time.Now()
 
-	left := slices.Clone(s.Nodes)
-	for timeout := 7; len(left) > 0; timeout++ {
-		n := next(s, left)
-		left = slices.DeleteFunc(left, func(o *lab.Node) bool { return o == n })
-		s.exchange(t, n, now)
-		if len(left) == 2 {
-			got := s.ask(t, n, "cluster")
-			for _, o := range left {
-				if !strings.Contains(got, "\nstate level "+oldLevel+", and "+newLevel+" when all know it: ") || !strings.Contains(got, o.Name+" knows up to "+oldLevel) {
-					t.Errorf("with one new node of three:\n%s", got)
-				}
-			}
-			s.exchange(t, n, old) // back again
-			s.exchange(t, n, now)
+	// A change by either version reaches the other, and outlasts the next exchanges.
+	timeout := "7"
+	s.ask(t, s.Nodes[0], "service", "site", "timeout", timeout)
+	keepsChange := func() {
+		t.Helper()
+		if got := s.same(t, "service", "site", "timeout"); got != timeout {
+			t.Errorf("timeout: got %s, want %s", got, timeout)
 		}
-		// By the new one, and by one that is old as long as there is one.
-		for _, by := range append(left[:min(1, len(left)):1], n) {
-			timeout++
-			s.ask(t, by, "timeout", strconv.Itoa(timeout))
-			if got := s.same(t, "timeout"); got != strconv.Itoa(timeout) {
-				t.Errorf("timeout is %s after %s has set %d", got, by.Name, timeout)
-			}
+	}
+	changes := 0
+	changeByBoth := func(done *lab.Node, left []*lab.Node) {
+		keepsChange()
+		for _, by := range []*lab.Node{left[0], done} {
+			changes++
+			timeout = strconv.Itoa(7 + changes)
+			s.ask(t, by, "service", "site", "timeout", timeout)
+			keepsChange()
 		}
 	}
 
-	// All are new, and each can still go back.
-	n := s.others(s.holder(t))[0]
-	s.exchange(t, n, old)
-	s.exchange(t, n, now)
-	s.until(t, "state level "+oldLevel+", and "+newLevel+" in 24 h, or now with `cluster level`")
-	if got, err := s.Ask(t.Context(), n, "cookie_attributes", "Secure"); strings.Contains(got+errText(err), "run `cluster level` first") != (release.Level < 5) {
-		t.Errorf("a keyword of level 5 at level %d: %q, %v", release.Level, got, err)
-	}
-	s.ask(t, n, "cluster", "level")
+	s.exchangeAll(t, now, next, func(done *lab.Node, left []*lab.Node) {
+		s.awaitStatus(t, done, rig.Patience, "\nstate level "+oldLevel+", and "+newLevel+" when all know it: ", left[0].Name+" knows up to "+oldLevel)
+		changeByBoth(done, left)
+	})
+	waits := "state level " + oldLevel + ", and " + newLevel + " in 24 h, or now with `cluster level`"
+	s.until(t, waits)
+	s.exchangeAll(t, old, next, changeByBoth)
+	s.level(t, rig.LastRelease.Level)
+	s.exchangeAll(t, now, next, nil)
+	s.until(t, waits)
+	s.ask(t, s.Nodes[0], "cluster", "level")
 	s.level(t, rig.NewestLevel)
-	matches(t, "log", s.same(t, "cluster", "log"), `(?s)^\S+ \S+ leader \S+: state level `+oldLevel+`\n.* at \S+: state level `+newLevel)
+	keepsChange()
+	s.hasSettings(t, "drain_timeout 30", "service site on_down_after 30", "service site tracking 0")
+	matches(t, "log", s.same(t, "cluster", "log"), ` at \S+: .*state level `+newLevel)
 
 	must(t, w.Round())
 	r := w.Report(from, time.Now())
 	t.Log(r)
 	must(t, r.Err)
-	if r.Doubles > 0 || r.Moved > 0 || alone && r.Gap > gapLimit {
+	if r.Doubles > 0 || r.Moved > 0 || r.Gap > gapLimit {
 		t.Error("want one node answering at any time, and every client at its server")
 	}
 	fault{smooth: true}.judgeConnects(t, r, lab.Report{}, before, s.lapses(t))
 	stop()
 	load.Wait()
 	w.Stop()
-	if alone && load.Answered.Load() < 100 {
+	if load.Answered.Load() < 100 {
 		t.Errorf("only %d of the load were answered, %d were not", load.Answered.Load(), load.Failed.Load())
 	}
 	s.same(t, "cluster", "digest")
+	s.refusesTheLastRelease(t)
+}
 
-	// There is no way back now, and both sides say so.
+// refusesTheLastRelease checks that there is no way back at the newest level, and that both sides say so.
+func (s *suite) refusesTheLastRelease(t testing.TB) {
+	oldLevel, newLevel := strconv.Itoa(rig.LastRelease.Level), strconv.Itoa(rig.NewestLevel)
 	last := s.others(s.holder(t))[0]
 	s.Pen(last).Signal(syscall.SIGTERM)
 	s.Pen(last).Wait(rig.Patience)
-	s.Install(last, old)
+	s.Install(last, rig.LastRelease.Bin(t))
 	must(t, s.Start(last))
 	status, ended := s.Pen(last).Wait(rig.Patience)
-	if want := "the cluster uses state level " + newLevel + ", and this program knows up to " + oldLevel + ": install a version that knows it"; !ended || status == 0 || !strings.Contains(s.Pen(last).Log(), want) {
+	want := "the cluster uses state level " + newLevel + ", and this program knows up to " + oldLevel + ": install a version that knows it"
+	if !ended || status == 0 || !strings.Contains(s.Pen(last).Log(), want) {
 		t.Errorf("ended %t with status %d, want %q:\n%s", ended, status, want, s.Pen(last).Log())
 	}
-	must(t, os.RemoveAll(filepath.Join(last.Dir, "data"))) // as a new node
+	must(t, os.RemoveAll(last.DataDir())) // as a new node
 	must(t, s.Start(last))
-	want := "state level " + newLevel + " is in use, " + last.Name + " knows up to " + oldLevel + ": install a newer version there"
-	poll.Expect(t, rig.Patience, func() bool {
-		text, err := s.Ask(t.Context(), s.holder(t), "cluster")
-		return err == nil && strings.Contains(text, want)
-	}, func() string { return fmt.Sprintf("want %q:\n%s", want, s.ask(t, s.holder(t), "cluster")) })
+	want = "state level " + newLevel + " is in use, " + last.Name + " knows up to " + oldLevel + ": install a newer version there"
+	s.awaitStatus(t, s.holder(t), rig.Patience, want)
 	s.says(t, last, want)
 }
 
-// Until the state level rises the whole cluster can go back to a released version, node by
-// node. What either version was told stays, and so does every client's server.
-func TestRollingDowngrade(t *testing.T) {
-	rig.Slow(t)
-	t.Parallel()
-	rig.EachRelease(t, downgrade)
-}
-
-func downgrade(t *testing.T, release rig.Release) {
-	old, now := release.Bin(t), rig.Bin(t)
-	s := prepare(t, "no hash")
-	for _, n := range s.Nodes {
-		s.Install(n, old)
-	}
-	must(t, s.Start(s.Nodes...))
-	s.well(t)
-	settingsSum := func() string {
-		return regexp.MustCompile(`settings \w+`).FindString(s.same(t, "cluster", "digest"))
-	}
-	var known []string // the server of each client
-	for round, to := range []struct{ name, bin string }{{"upgrade", now}, {"downgrade", old}, {"second upgrade", now}} {
-		// The version that is about to go leaves a setting and clients behind.
-		s.ask(t, s.Nodes[round], "server", strconv.Itoa(round), "max", strconv.Itoa(70+round))
-		for range 10 {
-			known = append(known, s.visit(t, len(known)))
-		}
-		before := settingsSum()
-		for _, n := range s.Nodes {
-			s.exchange(t, n, to.bin)
-		}
-
-		if to.bin == old {
-			s.level(t, release.Level)
-		} else {
-			s.until(t, fmt.Sprintf("state level %d, and %d in 24 h", release.Level, rig.NewestLevel))
-		}
-		if got := settingsSum(); got != before || got == "" {
-			t.Errorf("digest after the %s: got %q, want %q", to.name, got, before)
-		}
-		for _, n := range s.Nodes {
-			servers := s.ask(t, n, "servers")
-			for i := range round + 1 {
-				matches(t, n.Name+" after the "+to.name, servers, fmt.Sprintf(`(?m)^%d .* max %d `, i, 70+i))
-			}
-		}
-		// Backwards: in the same order a cluster that had forgotten them might choose as before.
-		for client, want := range slices.Backward(known) {
-			if got := s.visit(t, client); got != want {
-				t.Errorf("client %d after the %s: got %s, want %s", client, to.name, got, want)
-			}
-		}
-	}
-}
-
-// A new cluster with an older node stays at that node's level, and has all that the level allows.
+// A new cluster with an older founder stays at that node's level.
 func TestNewClusterBesideTheLastRelease(t *testing.T) {
 	rig.Slow(t)
 	released := rig.LastRelease.Bin(t) // built before other tests run beside this one
 	s := prepare(t)
-	old := s.Nodes[2]
+	old := s.Nodes[1]
 	s.Install(old, released)
 	must(t, s.Start(s.Nodes[:2]...))
-	s.holder(t) // a new node has seeded the cluster
-	must(t, s.Start(old))
+	s.holder(t) // the two have founded the cluster
+	must(t, s.Start(s.Nodes[2]))
 	s.well(t)
-	s.hasNewLimits(t)
-	matches(t, "cluster", s.ask(t, s.Nodes[0], "cluster"), fmt.Sprintf(`\nstate level %d, and %d when all know it: %s knows`, rig.LastRelease.Level, rig.NewestLevel, old.Name))
-	matches(t, "log", s.same(t, "cluster", "log"), "hash machine")
-}
-
-// hasNewLimits waits until all nodes of a new cluster have the limits that need state level 3.
-func (s *suite) hasNewLimits(t testing.TB) {
-	t.Helper()
-	for _, n := range s.Nodes {
-		var log string
-		poll.Until(t, rig.Patience, func() bool { log = s.ask(t, n, "cluster", "log"); return strings.Contains(log, "conn_max auto") }, func() string {
-			return fmt.Sprintf("%s: no conn_max auto in\n%s", n.Name, log)
-		})
-	}
+	s.awaitStatus(t, s.Nodes[0], rig.Patience, fmt.Sprintf("\nstate level %d, and %d when all know it: %s knows", rig.LastRelease.Level, rig.NewestLevel, old.Name))
+	s.hasSettings(t, "clients_max 100000")
 }
 
 // In a cluster, too, a saved file restores the settings. The defaults of newer keywords, which it
@@ -255,7 +206,7 @@ func TestSavedFileRestoresBesideTheLastRelease(t *testing.T) {
 	s.Install(other, released)
 	must(t, s.Start(s.Nodes...))
 	s.well(t)
-	s.hasNewLimits(t)
+	s.awaitStatus(t, n, rig.Patience, fmt.Sprint("\nstate level ", rig.LastRelease.Level))
 	saved, before := filepath.Join(n.Dir, "saved"), s.ask(t, n, "config")
 	s.ask(t, n, "write", saved)
 	for _, line := range []string{"timeout 11", "no hash", "acl 1 deny 10.0.0.0/8", "client_acl 1", "conn_max 70", "health tcp"} {
@@ -283,14 +234,9 @@ func TestUpgradeToAnOlderLevelIsRefused(t *testing.T) {
 	must(t, s.Start(s.Nodes...))
 	s.well(t)
 	s.level(t, rig.NewestLevel)
-	rig.EachRelease(t, func(t *testing.T, r rig.Release) {
-		install(r.Bin(t))
-		got, err := s.Ask(t.Context(), n, "upgrade")
-		want := fmt.Sprintf(", which knows state levels up to %d, and the state is at level %d", r.Level, rig.NewestLevel)
-		if got += errText(err); err == nil || !strings.Contains(got, "is version "+r.Version) || !strings.Contains(got, want) {
-			t.Errorf("got %q, %v, want an error with %q", got, err, want)
-		}
-	})
+	last := rig.LastRelease
+	install(last.Bin(t))
+	s.refuses(t, n, "upgrade", "is version "+last.Version, fmt.Sprintf(", which knows state levels up to %d, and the state is at level %d", last.Level, rig.NewestLevel))
 	s.well(t)
 	if _, ended := s.Pen(n).Wait(0); ended || strings.Count(s.Pen(n).Log(), "pen serves") != 1 {
 		t.Errorf("%s has not gone on:\n%s", n.Name, s.Pen(n).Log())

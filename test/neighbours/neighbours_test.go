@@ -27,7 +27,7 @@ import (
 
 var (
 	unpacked = flag.String("unpacked", "", "also run the slow rows, with the programs that ./unpack has put into this absolute directory")
-	otherPen = flag.String("pen", "", "test this release, such as 1.3.0, or the pen and penctl in this absolute directory")
+	otherPen = flag.String("pen", "", "test the last release, given as its version, or the pen and penctl in this absolute directory")
 
 	addresses = []netip.Addr{lab.VIP, lab.VIP6}
 )

@@ -92,10 +92,10 @@ func TestFromTheClassic(t *testing.T) {
 // Who has followed the manual of the released version types one command.
 func TestFromAnInstallationByHand(t *testing.T) {
 	dir := packages(t)
-	released := rig.Release100.Bin(t)
+	released := rig.LastRelease.Bin(t)
 	m := boot(t, dir)
 	m.starts("/mnt/self serve 127.0.0.3:80")
-	unit, err := exec.Command("git", "show", rig.Release100.Commit+":deploy/pen.service").Output()
+	unit, err := exec.Command("git", "show", rig.LastRelease.Commit+":deploy/pen.service").Output()
 	must(t, err)
 	must(t, os.WriteFile(filepath.Join(m.dir, "pen.service"), unit, 0o644))
 	for _, name := range []string{"pen", "penctl"} {
@@ -118,11 +118,6 @@ func TestFromAnInstallationByHand(t *testing.T) {
 	m.types("penctl --version && " + line + " && penctl --version")
 	m.types("systemctl show -P ExecStart pen; /mnt/self ask 127.0.0.2:80; ls /usr/local/bin", "path=/usr/bin/pen ", "!penctl")
 	m.types("systemctl is-enabled pen", "enabled")
-
-	// A program that does not know the word is restarted.
-	m.types("systemctl stop pen; install /mnt/pen /usr/bin/pen; systemctl start pen")
-	m.types(upgrade, "!pen:")
-	m.types("penctl /run/pen/ctl help; /mnt/self ask 127.0.0.2:80", "upgrade")
 }
 
 // Images are built without a service manager, and some machines never have one.

@@ -21,7 +21,7 @@ var (
 	firstSeed = flag.Uint64("seed", 0, "play this seed instead of the fixed ones; with -seeds, the first of them")
 	newSeeds  = flag.Int("seeds", 0, "play this many seeds in a row, from -seed or a random one")
 	width     = flag.Int("width", 40, "play this many seeds side by side")
-	otherPen  = flag.String("pen", "", "test this release, such as 1.3.0, or the pen and penctl in this absolute directory")
+	otherPen  = flag.String("pen", "", "test the last release, given as its version, or the pen and penctl in this absolute directory")
 )
 
 // fixedSeeds run with the other tests. Those with a comment find that in the programs of 1.3.0.

@@ -20,17 +20,17 @@ import (
 	"pen/test/rig"
 )
 
-// TestClusterReplies plays transcripts of `cluster ...` to a cluster of each released
-// version and to one of ours. All must say what stands there, or more.
+// TestClusterReplies plays transcripts of `cluster ...` to a cluster of the last
+// release and to one of ours. Both must say what stands there, or more.
 //
 // The replies are written down, and not taken from the released cluster as it runs: a
 // passing remark of that one, after an election on a busy machine, would be demanded of ours.
 func TestClusterReplies(t *testing.T) {
 	rig.Slow(t)
 	rig.NeedRoot(t)
-	bins := map[string]func(testing.TB) string{"ours": rig.Bin}
-	for _, r := range rig.Releases {
-		bins[r.Version] = r.Bin
+	bins := map[string]func(testing.TB) string{
+		"ours":                  rig.Bin,
+		rig.LastRelease.Version: lastReleaseBin,
 	}
 	for version, build := range bins {
 		t.Run(version, func(t *testing.T) {

@@ -1,15 +1,16 @@
-// Package released tests that what the released versions wrote, understood and
-// answered keeps working. A release and ours are told the same at the same place, one after
-// the other; more than the released one said may come, less may not.
+// Package released tests the promises of an upgrade.
 //
-// Stored samples of what they wrote are opened by every run of the tests. What needs a
-// released program itself builds it from the history of this checkout, and is left
-// out by go test -short. How both run together in a cluster is in test/cluster.
+// What any release has stored opens whole. The samples in testdata need no old program, and only the
+// new defaults may differ afterwards.
 //
-// TestNoScriptBreaks is stricter with the last release: it compares the values of all commands, routes,
-// metrics and calls of notify. A new command or route needs a line in compare_scenarios_test.go, and an
-// intended difference needs an entry with its reason in compare_rules_test.go. To compare two other
-// versions:
+// What the last release's manual shows keeps working. testdata/names.txt lists its commands, JSON keys,
+// routes, metrics and the arguments of notify. Other tests give the last release and this checkout the
+// same commands at the same place; ours may say more. They build that release from the history of this
+// checkout, and go test -short leaves them out.
 //
-//	go test ./test/released -run NoScriptBreaks -against 1.3.0 -pen 1.4.0
+// How both versions run together in a cluster is tested in test/cluster.
+//
+// After a release, set rig.LastRelease, delete testdata/names.txt, list the new samples, and run:
+//
+//	go test ./test/released -run 'SamplesOpen|DocumentedNames' -update
 package released

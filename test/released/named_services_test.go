@@ -27,19 +27,17 @@ source 127.0.0.1
 server 0 address 127.0.0.1 port 9002
 `
 
-// With only named services, a command that a release accepted still succeeds, with all its JSON keys.
+// With only named services, a command that the last release accepted still succeeds, with all its JSON keys.
 func TestJSONWithNamedServices(t *testing.T) {
-	rig.EachRelease(t, func(t *testing.T, release rig.Release) {
-		released, ours := both(t, release, jsonKeysWithNamedServices)
-		if released["timeout"] == "" {
-			t.Fatalf("the release did not answer: %v", released)
+	released, ours := both(t, jsonKeysWithNamedServices)
+	if released["timeout"] == "" {
+		t.Fatalf("the release did not answer: %v", released)
+	}
+	for command, before := range released {
+		if !within(strings.Fields(before), strings.Fields(ours[command])) {
+			t.Errorf("%s: got the keys %q, want %q among them", command, ours[command], before)
 		}
-		for command, before := range released {
-			if !within(strings.Fields(before), strings.Fields(ours[command])) {
-				t.Errorf("%s: got the keys %q, want %q among them", command, ours[command], before)
-			}
-		}
-	})
+	}
 }
 
 // jsonKeysWithNamedServices returns the sorted keys of each command that succeeds.

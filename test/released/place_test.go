@@ -27,12 +27,12 @@ type side struct {
 	block rig.Block
 }
 
-// both runs f with a released program and with ours, each in a new directory of
+// both runs f with the last release and with ours, each in a new directory of
 // the same name.
-func both(t *testing.T, r rig.Release, f func(s *side) map[string]string) (released, ours map[string]string) {
+func both(t *testing.T, f func(s *side) map[string]string) (released, ours map[string]string) {
 	t.Helper()
 	rig.Slow(t)
-	old, now := r.Bin(t), rig.Bin(t)
+	old, now := rig.LastRelease.Bin(t), rig.Bin(t)
 	block, parent := rig.NewBlock(t), rig.Dir(t)
 	run := func(bin string) map[string]string {
 		s := &side{t: t, bin: bin, dir: filepath.Join(parent, "place"), block: block}
@@ -49,6 +49,8 @@ func both(t *testing.T, r rig.Release, f func(s *side) map[string]string) (relea
 	}
 	return run(old), run(now)
 }
+
+func lastReleaseBin(t testing.TB) string { return rig.LastRelease.Bin(t) }
 
 // expand puts this place into a text.
 func (s *side) expand(text string) string {

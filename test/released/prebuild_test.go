@@ -11,18 +11,15 @@ import (
 	"pen/test/rig"
 )
 
-// make prebuild runs this test first, so that the others find the releases in the cache.
-func TestPrebuildReleases(t *testing.T) {
+// make prebuild runs this test first, so that the others find the last release in the cache.
+func TestPrebuildLastRelease(t *testing.T) {
 	rig.Long(t, rig.MakesLoad)
-	rig.EachRelease(t, func(t *testing.T, r rig.Release) {
-		bins := []string{r.Bin(t)}
-		if r == rig.LastRelease {
-			bins = append(bins, r.VariantBin(t, rig.Variant{Edits: early[r]}))
-		}
-		for _, bin := range bins {
-			if got, err := exec.Command(filepath.Join(bin, "pen"), "--version").Output(); err != nil || !strings.Contains(string(got), r.Name()) {
-				t.Errorf("--version: got %q, %v, want %s in it", got, err, r.Name())
+	for name, edits := range map[string][]rig.Edit{"as released": nil, "with early snapshots": earlySnapshots} {
+		t.Run(name, func(t *testing.T) {
+			got, err := exec.Command(filepath.Join(rig.LastRelease.Bin(t, edits...), "pen"), "--version").Output()
+			if want := rig.LastRelease.Name(); err != nil || !strings.Contains(string(got), want) {
+				t.Errorf("--version: got %q, %v, want %s in it", got, err, want)
 			}
-		}
-	})
+		})
+	}
 }

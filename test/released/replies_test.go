@@ -174,11 +174,9 @@ exit
 `
 
 // TestReplies gives the same commands to both.
-func TestReplies(t *testing.T) { rig.EachRelease(t, testReplies) }
-
-func testReplies(t *testing.T, release rig.Release) {
+func TestReplies(t *testing.T) {
 	rig.Long(t, rig.MeasuresTime) // a connection must be counted as closed by the next command
-	released, ours := both(t, release, func(s *side) map[string]string {
+	released, ours := both(t, func(s *side) map[string]string {
 		prepare(s)
 		for i := range 3 {
 			b := rig.NewBackend(t, string(rune('a'+i)), s.server(i))

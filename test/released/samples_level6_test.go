@@ -63,34 +63,23 @@ func (p *place) storeRenumbered(n *lab.Node) {
 }
 
 // storeRevisions makes a revision, drops it, and makes three more. A cluster also changes its key.
-func (p *place) storeRevisions(n *lab.Node, level int) {
+func (p *place) storeRevisions(n *lab.Node) {
 	services := numbered(1, 0)
 	p.reloadWith(services, true)
 	p.ask(n, "apply", "site.conf")
 	p.reloadWith(services, false)
 	p.ask(n, "revisions", "drop")
 
-	services += withStoredFiles
-	if level > 6 {
-		services = withDNSChallenge + services + withRevocations
-		p.writeLevel7Files(n.Dir)
-	}
-	if level > 7 {
-		services += withPasswords
-		rig.WriteFile(p.t, n.Dir, "users", users)
-	}
-	if level > 9 {
-		services += withGatewayPages
-	}
+	services = withDNSChallenge + services + withStoredFiles + withRevocations + withPasswords + withGatewayPages
+	p.writeLevel7Files(n.Dir)
+	rig.WriteFile(p.t, n.Dir, "users", users)
 	p.reloadWith(services, true)
 	rig.WriteFile(p.t, n.Dir, "site.pem", certificate(p.t))
 	rig.WriteFile(p.t, n.Dir, "sorry.html", "sorry\n")
 	p.ask(n, "apply", "site.conf")
 	p.ask(n, "replace", "sorry.html=site.conf")
 	p.ask(n, "rollback")
-	if level > 7 {
-		p.storeRenewal(n)
-	}
+	p.storeRenewal(n)
 	if len(p.Nodes) > 1 {
 		p.addClusterKey()
 	}

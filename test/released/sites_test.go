@@ -174,7 +174,7 @@ func (s siteSample) statuses(p *place) map[string]string {
 
 // write lets 1.9.0 run the site, and stores what it leaves.
 func (s siteSample) write(t *testing.T) {
-	p := newPlace(t, s.nodes, rig.Release190.Bin(t))
+	p := newPlace(t, s.nodes, rig.LastRelease.Bin(t))
 	own := sharedLine.ReplaceAllString(p.config, "")
 	for _, n := range p.Nodes {
 		rig.WriteFile(t, n.Dir, "ca.pem", certificate(t))
@@ -196,9 +196,7 @@ func (s siteSample) write(t *testing.T) {
 	}
 	said := siteRecord{Servers: map[string]string{}}
 	p.visit(said.Servers)
-	for _, line := range siteCommands {
-		p.ask(first, strings.Fields(line)...)
-	}
+	p.askAll(first, siteCommands)
 	time.Sleep(3 * time.Second) // clients' visits are written
 	said.Statuses = s.statuses(p)
 	said.Config = p.ask(first, "config")

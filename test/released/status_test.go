@@ -53,10 +53,8 @@ penctl {host}:1 servers
 `
 
 // TestExitStatus runs the same command lines of both: scripts go by how they end.
-func TestExitStatus(t *testing.T) { rig.EachRelease(t, testExitStatus) }
-
-func testExitStatus(t *testing.T, release rig.Release) {
-	released, ours := both(t, release, func(s *side) map[string]string {
+func TestExitStatus(t *testing.T) {
+	released, ours := both(t, func(s *side) map[string]string {
 		prepare(s)
 		rig.WriteFile(t, s.dir, "wrong", "nonsense 7\n")
 		s.start("{listen}", "{a}")

@@ -49,7 +49,7 @@ var measuredFields = regexp.MustCompile(`(time|connect|first|total)(=|":)[^ ,]+|
 
 // What pen keeps from one request to the next must follow each change, as in the last release.
 func TestASiteSendsAndLogsWhatTheReleaseDoes(t *testing.T) {
-	released, ours := both(t, rig.LastRelease, visitChangingSite)
+	released, ours := both(t, visitChangingSite)
 	if diff := cmp.Diff(released, ours); diff != "" {
 		t.Errorf("(-released +ours):\n%s", diff)
 	}
