@@ -31,3 +31,14 @@ func (s *Service) IsBareHTTP() bool {
 func (s *Service) TunnelsUnasked(l Level) bool {
 	return s.IsBareHTTP() && (s.HTTP.Connect == ConnectKept || l < ConnectLevel)
 }
+
+// KeepTunnels returns the operations that let the services of a state below ConnectLevel go on tunnelling
+// at that level.
+func (v *View) KeepTunnels() (ops []Op) {
+	for _, s := range v.Services {
+		if v.Level() < ConnectLevel && s.IsBareHTTP() && s.HTTP.Connect == ConnectUnset {
+			ops = append(ops, Set{Service: s.Name, Option: OptHTTPConnect, Value: Int(int(ConnectKept))})
+		}
+	}
+	return ops
+}

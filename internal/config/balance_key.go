@@ -48,9 +48,9 @@ func (c *checks) keyFromNginx(s *state.Service) {
 	switch {
 	case !s.HashesKey():
 	case strings.HasPrefix(name, "$"):
-		c.noticef(at, "the key %s begins with $, but pen has no variables: %s", name, consequence)
+		c.warnf(at, "the key %s begins with $, but pen has no variables: %s", name, consequence)
 	case strings.HasSuffix(name, ";"):
-		c.noticef(at, "the ; is part of the key %q: %s", name, consequence)
+		c.warnf(at, "the ; is part of the key %q: %s", name, consequence)
 	}
 }
 

@@ -17,9 +17,9 @@ func (c *checks) largerBodyMax(s *state.Service) {
 		_, hasLine := c.positions[at]
 		switch {
 		case to.HTTP.BodyMax > s.HTTP.BodyMax:
-			c.noticef(at, "body_max %v is larger than the %v of service %s, %s", to.HTTP.BodyMax, s.HTTP.BodyMax, s.Name, reason)
+			c.warnf(at, "body_max %v is larger than the %v of service %s, %s", to.HTTP.BodyMax, s.HTTP.BodyMax, s.Name, reason)
 		case to.HTTP.BodyMax == 0 && hasLine:
-			c.noticef(at, "no body_max does not lift the %v of service %s, %s", s.HTTP.BodyMax, s.Name, reason)
+			c.warnf(at, "no body_max does not lift the %v of service %s, %s", s.HTTP.BodyMax, s.Name, reason)
 		}
 	}
 }

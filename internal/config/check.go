@@ -22,13 +22,14 @@ type Finding struct {
 	Expected string `json:"expected,omitempty"`
 	Hint     string `json:"hint,omitempty"`
 
-	Idle        bool `json:"-"` // the finding is about a line that has no effect where it stands
-	AcrossRoute bool `json:"-"` // the line takes effect, but not for clients that take a route
-	Guards      bool `json:"-"` // an access or TLS line misses clients, or a later line cancels it
-	Aside       bool `json:"-"` // a notice that is left out of replies, since existing files can trigger it
+	// Idle marks a finding about a line that has no effect where it stands.
+	Idle bool `json:"-"`
+	// Strict marks a fault that refuses only new text. A site that has stored it keeps running, and has a
+	// standing problem. In a file that `write` has generated, it is a warning.
+	Strict bool `json:"-"`
 }
 
-// The severities. With an error pen does not start, but see Checker.Starting.
+// The severities. With an error pen does not start, but see Finding.Strict.
 const (
 	SeverityError   = "error"
 	SeverityWarning = "warning"
@@ -44,8 +45,7 @@ type Checker struct {
 	ResolveTimeout time.Duration // timeout for all DNS lookups together; 0: 12 seconds
 	// Machine returns the problems that depend on this machine; nil: not checked. It is called last.
 	Machine func(*Plan, Faults) []Problem
-	// Starting is set if a start or an upgrade depends on the result. Access and TLS lines without
-	// effect are then warnings, because a node that stays down protects nobody.
+	// Starting makes Check judge as a start or an upgrade does.
 	Starting bool
 }
 
@@ -88,7 +88,11 @@ func (c Checker) Check(ctx context.Context, line *CommandLine) Report {
 		adviseOfRefreshedNames(errs, plan.Unresolved)
 	}
 	report.add(errs)
-	return append(report, c.examine(plan, statements, !report.OK())...)
+	report = append(report, c.examine(plan, statements, !report.OK())...)
+	if c.Starting {
+		return report.AtStart(&plan.Local)
+	}
+	return report
 }
 
 // Examine checks an existing plan for invalid settings and probable mistakes.
@@ -98,6 +102,8 @@ func (c Checker) Examine(plan *Plan, statements []Statement) Report {
 
 func (c Checker) examine(plan *Plan, statements []Statement, broken bool) Report {
 	a := checks{Checker: c, Plan: plan, positions: positionsOf(statements, plan.View), broken: broken}
+	a.classic = areClassic(statements)
+	a.saved = Saved(statements)
 	a.run(statements)
 	return a.findings
 }
@@ -113,6 +119,50 @@ func (r *Report) add(errs Errors) {
 // OK reports whether there is no error; warnings may be there.
 func (r Report) OK() bool {
 	return !slices.ContainsFunc(r, func(f Finding) bool { return f.Severity == SeverityError })
+}
+
+// Strict returns the findings that refuse only new text.
+func (r Report) Strict() Report {
+	return slices.DeleteFunc(slices.Clone(r), func(f Finding) bool { return !f.Strict })
+}
+
+// Lenient returns the report as it is for a stored text, in which strict findings are warnings.
+func (r Report) Lenient() Report { return r.LenientFor(r) }
+
+// AtStart returns the report as it is for the start of a node. One with a data directory may have stored
+// the text, or may get it from its cluster, so it decides about strict findings when it knows its state.
+func (r Report) AtStart(l *Local) Report {
+	if l.DataDir == "" {
+		return r
+	}
+	return r.Lenient()
+}
+
+// LenientFor is Lenient for those strict findings that known has too, perhaps at another line.
+func (r Report) LenientFor(known Report) Report {
+	left := map[string]int{}
+	for _, f := range known {
+		left[f.What]++
+	}
+	r = slices.Clone(r)
+	for i, f := range r {
+		if f.Strict && left[f.What] > 0 {
+			left[f.What]--
+			r[i].Severity = SeverityWarning
+		}
+	}
+	return r
+}
+
+// Err returns the errors, each with its position; nil if there are only warnings.
+func (r Report) Err() error {
+	var errs []error
+	for _, f := range r {
+		if f.Severity == SeverityError {
+			errs = append(errs, f.Err())
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // String is one line: "file:line:column: error: what, expected this, did you mean that".

@@ -70,7 +70,7 @@ func (c *checks) divertedWithoutPrefix(at position, to *state.Service) {
 	for _, from := range c.View.Services {
 		for _, pattern := range from.Routes.Patterns() {
 			if r := from.Routes[pattern]; r.To == to.Name && r.Prefix != "" {
-				c.warnOfGuard(at, "%s gives service %s every path, although route %s keeps requests below %s: close the others there with `path`, or use another service",
+				c.warnf(at, "%s gives service %s every path, although route %s keeps requests below %s: close the others there with `path`, or use another service",
 					at.word, to.Name, pattern, r.Prefix)
 				return
 			}

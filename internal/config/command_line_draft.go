@@ -16,7 +16,7 @@ func (c *CommandLine) Draft() (*Draft, error) {
 		if s.Keyword.Name == "service" || s.Keyword.Name == "" {
 			continue // statements carry their service; a rejected -O has no keyword
 		}
-		if s.isEdition() || s.unusedDefaults != nil {
+		if s.Keyword.Name == editionKeyword.Name || s.unusedDefaults != nil {
 			continue // these come from an included file, and set nothing
 		}
 		words := append(strings.Fields(s.what()), s.texts(0)...)

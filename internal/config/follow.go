@@ -25,7 +25,7 @@ func (c *checks) follow(s *state.Service) {
 	case !other.RemembersClients():
 		c.warnf(at, "follow %s: with roundrobin that service gives its clients another server each time", s.Follow)
 	case other.HTTP.Cookie != "" && !shareCookie(s, other):
-		c.noticef(at, "follow %s: that service goes by its cookie, not by address, so a client may get another machine here: use `sticky address` there", s.Follow)
+		c.warnf(at, "follow %s: that service goes by its cookie, not by address, so a client may get another machine here: use `sticky address` there", s.Follow)
 	case Direct(other):
 		c.warnf(at, "follow %s has no effect: with dsr_if that service remembers no clients", s.Follow)
 	case !sharesMachine(s, other):

@@ -6,7 +6,18 @@ import "pen/state"
 var httpKeywords = []Keyword{
 	onOff(state.OptHTTP, "parse HTTP, and add the client's address and protocol to each request"),
 	notOriginal(onOff(state.OptHTTPReuse, "choose a server for each request, and share idle server connections among all clients")),
-	notOriginal(onOff(state.OptHTTPErrors, "send 503 or 502 instead of a close if there is no server, or no response")),
+	notOriginal(onOff(state.OptHTTPErrors, "no effect: a client always gets 503 or 502 if there is no server, or no response")),
+	{
+		Name: "http_connect", Kind: KindReplicated, Negatable: true, BareAllowed: true, PerService: true, NotOriginal: true,
+		Help: "the servers are forward proxies: pass CONNECT requests on to them",
+		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
+			connect := state.ConnectOn
+			if s.No {
+				connect = state.ConnectOff
+			}
+			return []state.Op{set(s, state.OptHTTPConnect, state.Int(int(connect)))}, nil
+		},
+	},
 	notOriginal(onOff(state.OptHTTPLog, "add a line for each request to the access log")),
 	parsedKeyword(state.OptHTTPLogFields, true, "add wrong_password, user_agent or referrer to the lines of http_log",
 		func(text string) error { _, err := state.ParseHTTPLogFields(text); return err }, Arg{Name: "FIELD ...", Type: TypeWords}),

@@ -76,7 +76,7 @@ func (c *checks) answers(s *state.Service) {
 	if s.HTTP.Respond != 0 && s.HTTP.RedirectTo.URL != "" {
 		c.errorf(position{s.Name, "respond", 0}, "respond and redirect to both answer every request: keep one")
 	} else if s.HTTP.RedirectTo.URL != "" && s.HasServers() {
-		c.noticef(position{s.Name, "redirect", 0}, "redirect to answers every request, so the servers get none: "+
+		c.warnf(position{s.Name, "redirect", 0}, "redirect to answers every request, so the servers get none: "+
 			"to redirect only some names or paths, route them to a service that has this line")
 	}
 }

@@ -1,117 +1,138 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 
 	"pen/state"
 )
 
 // state.Defaults never change, because stored settings are encoded relative to them. A better default is
-// an implied line: a plan turns it into an ordinary operation, so all nodes agree on it whatever their
-// versions.
+// an implied line: the proposer turns it into an ordinary operation, so all nodes agree on it whatever
+// their versions.
 
-// editionKeyword is accepted because stored revisions and the manual of 1.9.0 have it.
-var editionKeyword = Keyword{
-	Name: "edition", Kind: KindRead, Contexts: InFile, NotOriginal: true,
-	Args: []Arg{{Name: "YEAR", Type: TypeEnum, Among: []string{"2027", "2027.1"}}},
-	Help: "no effect: its settings are the defaults",
+// An impliedLine is a default that depends on the other settings of its service.
+type impliedLine struct {
+	option state.Option
+	value  func(*state.Service, *Mentioned) state.Value
 }
 
-// rulesAgainstForgery overwrite or remove the forwarding headers that clients could forge, and that
-// applications often trust more than X-Forwarded-For.
-var rulesAgainstForgery = []state.HeaderRule{
-	{Action: state.HeaderSet, Name: "X-Real-IP", Value: "$client"},
-	{Action: state.HeaderRemove, Name: "X-Forwarded-Host"},
-	{Action: state.HeaderRemove, Name: "Forwarded"},
+var impliedLines = []impliedLine{
+	{state.OptOnDownAfter, impliedOnDownAfter},
+	{state.OptHTTPConnect, impliedConnect},
 }
 
-func (s *Statement) isEdition() bool { return s.Keyword.Name == "edition" }
+// The implied times, in seconds.
+const (
+	defaultOnDownAfter  = 30
+	defaultDrainTimeout = 30
+)
+
+// impliedOnDownAfter lets connections outlast a short outage of their server, unless the clients of a
+// primary have a new one to go to.
+func impliedOnDownAfter(s *state.Service, _ *Mentioned) state.Value {
+	resets := s.HasServers() && s.Engine() == state.EngineStreams && s.OnDown != state.OnDownKeep
+	if resets && !AsksForPrimary(s.Health) {
+		return state.Int(defaultOnDownAfter)
+	}
+	return unsetSettings.Get(state.OptOnDownAfter)
+}
+
+// impliedConnect keeps the tunnels of the classic pen, which is often put in front of forward proxies.
+func impliedConnect(s *state.Service, m *Mentioned) state.Value {
+	if s.Name == state.DefaultService && s.IsBareHTTP() && !m.extendsDefault {
+		return state.Int(int(state.ConnectOn))
+	}
+	return unsetSettings.Get(state.OptHTTPConnect)
+}
+
+// impliedDrainTimeout is 0 without virtual addresses, since no other node serves while this one drains.
+func impliedDrainTimeout(l *Local) state.Set {
+	set := state.Set{Option: state.OptDrainTimeout, Value: state.Int(0)}
+	if len(l.VIPs) > 0 {
+		set.Value = state.Int(defaultDrainTimeout)
+	}
+	return set
+}
+
+// isImplied reports whether a keyword has an implied line.
+func isImplied(word string) bool {
+	return word == state.OptDrainTimeout.String() ||
+		slices.ContainsFunc(impliedLines, func(l impliedLine) bool { return l.option.String() == word })
+}
+
+// followDefaults returns the operations that let the implied lines follow a change from before to after.
+// files are the lines before the change, and m all lines. A setting stays if a line mentions it, or if it
+// differed from its default.
+func followDefaults(before, after *state.View, files, m *Mentioned) (ops []state.Op) {
+	for _, s := range after.Services {
+		for _, line := range impliedLines {
+			last := line.value(serviceOr(before, s.Name), files)
+			set := state.Set{Service: s.Name, Option: line.option, Value: line.value(s, m)}
+			follows := m.resets(set) || (s.Get(line.option) == last && !m.states(set))
+			if follows && s.Get(line.option) != set.Value {
+				ops = append(ops, set)
+			}
+		}
+	}
+	return ops
+}
+
+// withinLevel drops the implied operations that a state of that level cannot hold. Nobody has asked for
+// them, so they must neither raise the level nor be refused.
+func withinLevel(implied []state.Op, l state.Level) []state.Op {
+	return slices.DeleteFunc(implied, func(o state.Op) bool {
+		return state.RequiredLevel([]state.Op{o}) > max(l, state.BaseLevel)
+	})
+}
 
 // addImplied adds the implied lines to a plan.
-func (p *Plan) addImplied(from Planner, statements []Statement) Errors {
-	p.Implied = from.Implied
-	if !from.Rebuild {
-		p.Implied = p.impliedOps(from, statements)
+func (p *Plan) addImplied(from Planner) Errors {
+	isStart := !from.Running && !from.Rebuild
+	if isStart {
+		p.Implied = followDefaults(from.View, p.View, p.Mentioned, p.Mentioned)
+	} else {
+		files := cmp.Or(from.Local.Mentioned, &Mentioned{})
+		p.Implied = withinLevel(followDefaults(from.View, p.View, files, p.Mentioned.over(files)), from.View.Level())
+	}
+	drain := impliedDrainTimeout(&p.Local)
+	follows := p.Mentioned.resets(drain) || (isStart && !p.Mentioned.states(drain))
+	if follows && p.View.Global.Get(drain.Option) != drain.Value {
+		p.Implied = append(p.Implied, drain)
 	}
 	view, err := p.View.Preview(state.Command{Time: state.At(from.Now), Ops: p.Implied})
 	if err != nil {
 		return Errors{{What: "defaults: " + err.Error(), Err: err}}
 	}
-	p.View, p.Ops = view, append(p.Ops, p.Implied...)
+	p.View = view
+	p.Ops = append(p.Ops, p.Implied...)
 	return nil
 }
 
-// impliedOps returns the implied lines that no statement overrides. In a file that is included while pen
-// runs, they cover only the services that the file creates.
-func (p *Plan) impliedOps(from Planner, statements []Statement) (ops []state.Op) {
-	if !from.Running {
-		ops = impliedForNode(&p.Local)
-	}
-	for _, s := range p.View.Services {
-		if !from.Running || from.View.Service(s.Name) == nil {
-			ops = append(ops, impliedFor(s)...)
-		}
-	}
-	ruled, classic := ruledHeaders(statements), slices.ContainsFunc(statements, isClassicListener)
-	return slices.DeleteFunc(ops, func(o state.Op) bool {
-		if header, ok := o.(state.SetHeader); ok {
-			return slices.Contains(ruled[header.Service], header.Rule.Header())
-		}
-		set := o.(state.Set)
-		neverForgets := classic && set.Service == state.DefaultService && set.Option == state.OptTracking
-		return neverForgets || p.Mentioned.subjects[subjectOf(set.Service, set.Option.String())]
-	})
-}
-
-// isClassicListener reports whether s is the positional listener, with which the classic pen is started.
-func isClassicListener(s Statement) bool {
-	return s.Keyword.Name == "listen" && s.quiet && s.typedOption == ""
-}
-
-// impliedForNode returns the implied global settings. Without virtual addresses, no other node serves
-// while this node drains.
-func impliedForNode(l *Local) []state.Op {
-	if len(l.VIPs) == 0 {
+// impliedByCommand returns the operations that let the implied lines follow the operations of a command.
+func (p Planner) impliedByCommand(s *Statement, ops []state.Op) []state.Op {
+	if len(ops) == 0 {
 		return nil
 	}
-	return []state.Op{state.Set{Option: state.OptDrainTimeout, Value: state.Int(30)}}
+	after, err := p.View.Preview(state.Command{Time: state.At(p.Now), Ops: ops})
+	if err != nil {
+		return nil // the change reports it
+	}
+	files := cmp.Or(p.Local.Mentioned, &Mentioned{})
+	m := MentionedIn([]Statement{*s}).over(files)
+	m.extendsDefault = files.extendsDefault // or `server 0 state maint` would end the tunnels
+	return withinLevel(followDefaults(p.View, after, files, m), p.View.Level())
 }
 
-// impliedFor returns the lines that the settings of a service imply.
-func impliedFor(s *state.Service) (ops []state.Op) {
-	imply := func(o state.Option, value state.Value) {
-		ops = append(ops, state.Set{Service: s.Name, Option: o, Value: value})
-	}
-	if s.HasServers() && !Direct(s) {
-		imply(state.OptTracking, state.Int(3600))
-		if s.Protocol == state.TCP && s.OnDown != state.OnDownKeep && !AsksForPrimary(s.Health) {
-			imply(state.OptOnDownAfter, state.Int(30))
+// BeyondLevel returns the operations that take back those implied lines of the plan which a state of that
+// level cannot hold.
+func (p *Plan) BeyondLevel(l state.Level) (ops []state.Op) {
+	held := withinLevel(slices.Clone(p.Implied), l)
+	for _, o := range p.Implied {
+		if set := o.(state.Set); !slices.Contains(held, o) {
+			set.Value = unsetSettings.Get(set.Option)
+			ops = append(ops, set)
 		}
-	}
-	if s.Listen.Text == "" || !s.HTTP.Heads || !connects(s) {
-		return ops
-	}
-	imply(state.OptHTTPErrors, state.Bool(true))
-	// Other values of http_forwarded pass on what a proxy in front sends.
-	if !s.HTTP.Forwarded.Replaces() {
-		return ops
-	}
-	if s.HTTP.ClientFrom.Header != "" {
-		imply(state.OptForwarded, state.Int(int(state.ForwardedTrusted)))
-	}
-	for _, rule := range rulesAgainstForgery {
-		ops = append(ops, state.SetHeader{Service: s.Name, Rule: rule})
 	}
 	return ops
-}
-
-// ruledHeaders returns the headers that `header` and `no header` lines name, by service.
-func ruledHeaders(statements []Statement) map[string][]string {
-	all := map[string][]string{}
-	for i := range statements {
-		if s := &statements[i]; s.Keyword.Name == "header" && len(s.Args) > 0 {
-			all[s.Service] = append(all[s.Service], s.headerRule().Header())
-		}
-	}
-	return all
 }

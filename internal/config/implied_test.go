@@ -1,96 +1,159 @@
 package config
 
 import (
-	"slices"
+	"bytes"
 	"strings"
 	"testing"
+	"time"
 
 	"pen/state"
 )
 
+func planOf(t *testing.T, text string) *Plan {
+	t.Helper()
+	p := plan(t, read(t, strings.ReplaceAll(text, "; ", "\n")))
+	p.Local.Mentioned = p.Mentioned
+	return p
+}
+
 func TestImpliedLines(t *testing.T) {
 	const (
 		tcp     = "listen 80; server a 10.0.0.1:80; "
-		servers = "tracking 3600; on_down_after 30; "
-		realIP  = "header request set X-Real-IP $client; "
-		others  = "header request remove X-Forwarded-Host; header request remove Forwarded; "
+		classic = "listen 3128; http; server 0 address 10.0.0.1 port 3128; "
+		patient = "on_down_after 30; "
 	)
 	for text, implied := range map[string]string{
-		tcp:                       servers,
-		tcp + "vip 10.0.0.9/24; ": servers + "drain_timeout 30",
-		tcp + "vip 10.0.0.9/24; drain_timeout 0; tracking 0; on_down_after 4; ": "",
-		"listen 80; discover a.test:80; ":                                       servers,
-		tcp + "protocol udp; http; ":                                            "tracking 3600",
-		tcp + "on_down keep; ":                                                  "tracking 3600",
-		tcp + "health redis primary; ":                                          "tracking 3600",
-		tcp + "health http /a; single_primary; ":                                "tracking 3600",
-		tcp + "dsr_if eth0; http; ":                                             "",
-		tcp + "http; ":                                                          servers + realIP + others,
-		tcp + "http; http_forwarded remove; ":                                   servers + realIP + others,
-		tcp + "http; client_from A 1; ":                                         servers + realIP + others + "http_forwarded trusted",
-		tcp + "http; client_from A 1; http_forwarded remove; ":                  servers + realIP + others,
-		tcp + "http; http_forwarded append; ":                                   servers,
-		tcp + "http; no header request x-real-ip; ":                             servers + others,
-		tcp + "http; header request add X-Real-IP a; ":                          servers + others,
-		tcp + "http; header response remove X-Real-IP; ":                        servers + realIP + others,
-		"defaults; tracking 9; service a; " + tcp:                               "on_down_after 30",
-		"listen 80; http; route * a; service a; http; server a 10.0.0.1:80; ":   servers + "service default; " + realIP + others,
+		tcp:                       patient,
+		tcp + "vip 10.0.0.9/24; ": patient + "drain_timeout 30",
+		tcp + "vip 10.0.0.9/24; drain_timeout 0; on_down_after 4; ": "",
+		"listen 80; discover a.test:80; ":                           patient,
+		tcp + "protocol udp; ":                                      "",
+		tcp + "on_down keep; ":                                      "",
+		tcp + "health redis primary; ":                              "",
+		tcp + "health http /a; single_primary; ":                    "",
+		tcp + "dsr_if eth0; ":                                       "",
+		tcp + "http; client_from A 1; ":                             patient,
+		"defaults; on_down_after 9; service a; " + tcp:              "",
+		classic:                           patient + "http_connect",
+		classic + "data_dir /a; ":         patient + "http_connect",
+		classic + "no http_connect; ":     patient,
+		classic + "listen 80; ":           patient,
+		classic + "health tcp; ":          patient,
+		classic + "server 0 name a; ":     patient,
+		classic + "client_acl office; ":   patient,
+		classic + "server 1 10.0.0.2:1; ": patient,
+		"service a; " + classic:           patient,
 	} {
-		settings := func(text string) string {
-			return ops(state.Ops(plan(t, read(t, strings.ReplaceAll(text, "; ", "\n"))).View))
-		}
+		settings := func(text string) string { return ops(state.Ops(planOf(t, text).View)) }
 		equal(t, text, settings(text), settings(text+implied))
-		equal(t, text, settings("edition 2027; "+text), settings(text))
-		left := plan(t, read(t, strings.ReplaceAll(text+implied, "; ", "\n"))).Implied
-		equal(t, text, slices.DeleteFunc(left, func(o state.Op) bool { return strings.HasSuffix(o.String(), "http_errors on") }), left[:0])
+		equal(t, text+"with an edition", settings(text+"edition 2027.1"), settings(text))
+		equal(t, text+"implies", len(planOf(t, text).Implied), len(strings.FieldsFunc(strings.TrimSuffix(implied, "; "), func(r rune) bool { return r == ';' })))
 	}
 }
 
-func TestTheEditionsHeaderRulesAcrossARoute(t *testing.T) {
-	const (
-		front  = "service front; listen 81; http; route * site; "
-		target = "service site; server a 10.0.0.1:80; "
-		site   = target + "listen 80; http; "
-		host   = "header request set X-Forwarded-Host $host"
-		begin  = "5 service front: service site listens, so its defaults override "
-		add    = " there, also in requests from here: add "
-		risk   = " there, if the clients of its own listener may send that too"
-		all    = "no header request X-Real-IP; no header request X-Forwarded-Host; no header request Forwarded"
-	)
-	for _, c := range [][2]string{
-		{site, ""},
-		{host + "; " + target, ""},
-		{host + "; " + site, begin + "X-Forwarded-Host" + add + "`" + host + "` there"},
-		{host + "; " + site + host, ""},
-		{"header request set x-real-ip $client; " + site, ""},
-		{"no header request Forwarded; " + site, begin + "Forwarded" + add + "`no header request Forwarded`" + risk},
-		{"http_forwarded append; " + site, begin + "X-Real-IP, X-Forwarded-Host and Forwarded" + add +
-			"`no header request X-Real-IP`, `no header request X-Forwarded-Host` and `no header request Forwarded`" + risk},
-		{"http_forwarded append; " + site + all, ""},
-		{target + "no header request Forwarded", "7 service site: no header has no effect on the rules of a listening service: it belongs in service front"},
-	} {
-		got, report := findingsOf(t, Checker{}, front+c[0])
-		if strings.Join(got, "\n") != c[1] || !report.OK() {
-			t.Errorf("%s:\ngot  %q\nwant %q as a warning", c[0], got, c[1])
+func TestTheClassicCommandLineGetsTheSameDefaults(t *testing.T) {
+	line, err := ParseArgs([]string{"-H", "3128", "10.0.0.1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := plan(t, line.With(nil)).View.Service(state.DefaultService)
+	equal(t, "tracking, on_down_after and http_connect", []int{s.Tracking, s.OnDownAfter, int(s.HTTP.Connect)}, []int{0, 30, int(state.ConnectOn)})
+}
+
+// afterCommands returns the settings of a file at a state level, after these commands.
+func afterCommands(t *testing.T, file string, level state.Level, commands string) *state.View {
+	t.Helper()
+	p := planOf(t, file)
+	v, err := p.View.Preview(state.Command{Ops: append(p.BeyondLevel(level), state.SetLevel{Level: level})})
+	for text := range strings.SplitSeq(commands, "; ") {
+		if err != nil {
+			break
+		}
+		s, _ := ParseControl(text)
+		var ops []state.Op
+		if ops, err = (Planner{View: v, Local: p.Local}).Ops(t.Context(), s); err == nil {
+			v, err = v.Preview(state.Command{Ops: ops})
 		}
 	}
-}
-
-func TestOptionsOverrideTheEdition(t *testing.T) {
-	line, err := ParseArgs([]string{"-T", "60", "-H", "80", "10.0.0.1"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := plan(t, line.With(read(t, "edition 2027.1"))).View.Service(state.DefaultService)
-	equal(t, "tracking, on_down_after and header rules", []int{s.Tracking, s.OnDownAfter, len(s.Headers)}, []int{60, 30, 3})
+	return v
 }
 
-func TestAnIncludedEditionLeavesRunningServicesAlone(t *testing.T) {
-	first := plan(t, read(t, "vip 10.0.0.9/24\ndrain_timeout 0\nservice old\ntracking 0\nlisten 80\nserver a 10.0.0.1:80\n"))
+func TestDefaultsFollowCommands(t *testing.T) {
+	const site = "listen 80; server a 10.0.0.1:80; "
+	for _, c := range []struct {
+		file, commands string
+		want           int
+	}{
+		{"listen 80", "server a 10.0.0.1:80", 30},
+		{"listen 80", "health redis primary; server a 10.0.0.1:80", 4},
+		{"listen 80", "on_down_after 9; server a 10.0.0.1:80", 9},
+		{"listen 80; on_down_after 4", "server a 10.0.0.1:80", 4},
+		{site, "health redis primary", 4},
+		{site, "health redis primary; no health", 30},
+		{site, "on_down_after 4; timeout 9", 4},
+		{site + "on_down_after 30", "health redis primary", 30},
+	} {
+		got := afterCommands(t, c.file, state.BaseLevel, c.commands).Service(state.DefaultService).OnDownAfter
+		equal(t, c.file+", then "+c.commands, got, c.want)
+	}
+}
+
+func TestTunnelsFollowCommands(t *testing.T) {
+	const classic = "listen 3128; server 0 address 10.0.0.1 port 3128"
+	for _, c := range []struct {
+		level    state.Level
+		commands string
+		want     state.Connect
+	}{
+		{state.NewestLevel, "http", state.ConnectOn},
+		{state.BaseLevel, "http", state.ConnectUnset},
+		{state.NewestLevel, "http; server 0 state maint", state.ConnectOn},
+		{state.NewestLevel, "http; ssl_certificate a.pem", state.ConnectUnset},
+		{state.NewestLevel, "no http_connect; http", state.ConnectOff},
+	} {
+		equal(t, c.commands, afterCommands(t, classic, c.level, c.commands).Service(state.DefaultService).HTTP.Connect, c.want)
+	}
+}
+
+func TestAnIncludedFileLeavesChosenValuesAlone(t *testing.T) {
+	first := planOf(t, "vip 10.0.0.9/24; drain_timeout 0; service old; on_down_after 4; listen 80; server a 10.0.0.1:80")
 	p, err := Planner{View: first.View, Local: first.Local, Running: true}.Plan(t.Context(),
-		read(t, "edition 2027.1"+"\nservice old\ntimeout 9\nservice new\nlisten 81\nserver a 10.0.0.1:80\n"))
+		read(t, "service old\ntimeout 9\nservice new\nlisten 81\nserver a 10.0.0.1:80\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "tracking of both, and drain_timeout", []int{p.View.Service("old").Tracking, p.View.Service("new").Tracking, p.View.Global.DrainTimeout}, []int{0, 3600, 0})
+	got := []int{p.View.Service("old").OnDownAfter, p.View.Service("new").OnDownAfter, p.View.Global.DrainTimeout}
+	equal(t, "on_down_after of both, and drain_timeout", got, []int{4, 30, 0})
+}
+
+// A saved file gives the saved settings at a start, and also when it is included after other commands.
+func TestASavedFileKeepsWhatDiffersFromTheImpliedLines(t *testing.T) {
+	const file = "vip 10.0.0.9/24; listen 3128; http; server 0 10.0.0.1:3128"
+	for _, commands := range []string{"timeout 3", "on_down_after 4; drain_timeout 0", "http_connect"} {
+		saved := afterCommands(t, file, state.NewestLevel, commands)
+		var text bytes.Buffer
+		local := planOf(t, file).Local
+		if err := Write(&text, saved, local, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		statements := read(t, text.String())
+		complete, err := new(CommandLine).WithSavedDefaults(statements, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		changed := afterCommands(t, file, state.NewestLevel, "on_down_after 9; drain_timeout 9; http_connect")
+		included, err := Planner{View: changed, Local: local, Running: true}.Plan(t.Context(), complete)
+		if err != nil {
+			t.Fatal(err)
+		}
+		values := func(v *state.View) []any {
+			s := v.Service(state.DefaultService)
+			return []any{s.OnDownAfter, v.Global.DrainTimeout, s.HTTP.Connect == state.ConnectOn}
+		}
+		equal(t, commands+": started", values(plan(t, statements).View), values(saved))
+		equal(t, commands+": included", values(included.View), values(saved))
+	}
 }

@@ -65,6 +65,6 @@ var fileLikeReceiver = regexp.MustCompile(`^(?:[a-z]+://|syslog:server=)?([^/\\]
 func (c *checks) accessLogLikeReceiver() {
 	target := c.Local.AccessLog
 	if m := fileLikeReceiver.FindStringSubmatch(target); m != nil {
-		c.noticef(position{word: "access_log"}, "access_log %s names a file; to send the lines to that host, write access_log syslog %s%s", target, syslogScheme, m[1])
+		c.warnf(position{word: "access_log"}, "access_log %s names a file; to send the lines to that host, write access_log syslog %s%s", target, syslogScheme, m[1])
 	}
 }

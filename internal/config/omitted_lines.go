@@ -3,43 +3,11 @@ package config
 import (
 	"bufio"
 	"bytes"
-	"maps"
+	"fmt"
 	"strings"
 
 	"pen/state"
 )
-
-// Mentioned is the set of settings that the file or the command line name, see Plan.Mentioned.
-type Mentioned struct {
-	subjects map[string]bool // see subjectOf
-	hasFile  bool            // there was a file with statements
-}
-
-// subjectOf returns the key that identifies a setting: "SERVICE/KEYWORD", or "/KEYWORD" for a keyword
-// that is not per service.
-func subjectOf(service, word string) string {
-	if k := lookup(word, InFile); k != nil && !k.PerService {
-		service = ""
-	}
-	return service + "/" + word
-}
-
-func newMentioned(statements []Statement) *Mentioned {
-	all := Mentioned{subjects: map[string]bool{}}
-	for i := range statements {
-		s := &statements[i]
-		all.hasFile = all.hasFile || s.context == InFile
-		word := s.Keyword.Name
-		if word == "acl" && len(s.Args) > 0 {
-			word += " " + s.Args[0].Text
-		}
-		all.subjects[subjectOf(s.Service, word)] = true
-		for _, spelled := range spelledBy[word] {
-			all.subjects[subjectOf(s.Service, spelled)] = true
-		}
-	}
-	return &all
-}
 
 // originalKeywords are the keywords that the original's `write` saves, even at their defaults.
 // Scripts expect them in the file.
@@ -69,13 +37,10 @@ func omittedLinesOf(s *state.Service, l *Local) omittedLines {
 		o.Mentioned = &Mentioned{}
 	}
 	for _, line := range defaultLines(s.Name, hash) {
-		o.lines[line] = true
+		o.lines[line] = !isImplied(keywordOf(line))
 	}
-	for _, op := range append(impliedFor(s), impliedForNode(l)...) { // without its line, it would get the implied value
-		if set, ok := op.(state.Set); ok {
-			maps.DeleteFunc(o.lines, func(line string, _ bool) bool { return keywordOf(line) == set.Option.String() })
-		}
-	}
+	o.lines[fmt.Sprint("on_down_after ", impliedOnDownAfter(s, o.Mentioned).Int())] = true
+	o.lines[fmt.Sprint("drain_timeout ", impliedDrainTimeout(l).Value.Int())] = true
 	return o
 }
 

@@ -290,7 +290,7 @@ func (f *fileParser) parseLine(line, name string) {
 	case s.Keyword.Name == "defaults":
 		f.statements = append(f.statements[:before], f.defaults.unused()...)
 		f.defaults.begin(s)
-	case s.isEdition(): // it may stand anywhere
+	case s.Keyword.Name == editionKeyword.Name: // it may stand anywhere
 	case s.Keyword.Name == "service" && !s.No:
 		f.statements = append(f.statements, f.defaults.beginService(s.Service)...)
 	case f.defaults.open:

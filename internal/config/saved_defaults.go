@@ -24,7 +24,7 @@ func (c *CommandLine) WithSavedDefaults(file []Statement, clustered bool) ([]Sta
 		return file, nil
 	}
 	all := c.With(file)
-	mentioned, hash := newMentioned(all), newDefaultHash(clustered, all)
+	mentioned, hash := MentionedIn(all), newDefaultHash(clustered, all)
 	var text strings.Builder
 	text.WriteString(generated + "\n")
 	for i := range state.ACLs {
@@ -34,13 +34,16 @@ func (c *CommandLine) WithSavedDefaults(file []Statement, clustered bool) ([]Sta
 	}
 	for _, name := range savedServices(file) {
 		fmt.Fprintf(&text, "service %s\n", name)
-		for _, line := range defaultLines(name, hash.of(name)) {
+		for _, line := range append(defaultLines(name, hash.of(name)), "no http_connect") {
 			if !mentioned.subjects[subjectOf(name, keywordOf(line))] {
 				fmt.Fprintln(&text, line)
 			}
 		}
 	}
 	defaults, err := ParseReader("defaults of a saved file", strings.NewReader(text.String()))
+	for i := range defaults {
+		defaults[i].omitted = true
+	}
 	return slices.Concat(file, defaults), err
 }
 

@@ -59,7 +59,7 @@ func briefLines(s *state.Service, v *state.View, l *Local) (all []string) {
 		w.originalSettings(s, v, nil)
 		w.extensions(s)
 	}
-	w.optOuts(s)
+	w.optOut(s, v)
 	_ = w.Flush() // into memory
 	for line := range strings.Lines(b.String()) {
 		all = append(all, briefServer(strings.TrimSuffix(line, "\n")))

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pen/cluster"
-	"pen/internal/admin/commands"
+	"pen/internal/base/notice"
 	"pen/internal/base/wait"
 	"pen/internal/node/preflight"
 	"pen/state"
@@ -46,7 +46,7 @@ func (d *daemon) checkOnAllNodes(ctx context.Context, c state.Command) error {
 	warnings, err := preflight.Judge(all, strict)
 	for _, w := range warnings {
 		d.log.Warn("not every node has passed the check of a change", "result", w)
-		commands.AddNote(ctx, "warning: "+w)
+		notice.Warn(ctx, "%s", w)
 	}
 	var checked []string
 	for _, v := range all {
@@ -55,7 +55,7 @@ func (d *daemon) checkOnAllNodes(ctx context.Context, c state.Command) error {
 		}
 	}
 	if strict && len(checked) > 0 {
-		commands.AddNote(ctx, "checked on "+strings.Join(checked, ", "))
+		notice.Advise(ctx, "checked on %s", strings.Join(checked, ", "))
 	}
 	return err
 }

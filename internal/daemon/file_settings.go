@@ -10,19 +10,28 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pen/internal/admin/commands"
 	"pen/internal/config"
 	"pen/internal/node/reload"
+	"pen/internal/node/revision"
 	"pen/state"
 )
 
 // fileSettings computes the settings that the files and the command line ask for, and which changes
 // of the state follow from them.
 type fileSettings struct {
-	line  *config.CommandLine
-	state interface{ View() *state.View }
-	clock *state.Clock
+	line      *config.CommandLine
+	state     interface{ View() *state.View }
+	clock     *state.Clock
+	local     *atomic.Pointer[config.Local]
+	revisions *revision.Keeper
+	log       *slog.Logger
 
 	unmerged atomic.Pointer[unmerged] // nil after a reload
+
+	own          atomic.Pointer[examinedText] // the node's file and command line, as last accepted
+	lastRevision lastResult[string, *examinedText]
+	lastFaults   lastResult[faultsKey, commands.Faults]
 }
 
 // unmerged is what a start has left out of its merge.
@@ -48,6 +57,39 @@ func (f *fileSettings) seedInto(s reload.State, plan *config.Plan, by string) (s
 	ops, conflicts, err := s.MergeAtStart(plan)
 	f.unmerged.Store(&unmerged{plan.View, conflicts})
 	return state.Command{Time: f.clock.At(time.Now()), By: by, Ops: ops}, err
+}
+
+// startCommand returns the command with which a start changes the state s. Of a file with faults, it
+// merges no edit. A new state is refused such a file.
+func (f *fileSettings) startCommand(s reload.State, plan *config.Plan) (state.Command, error) {
+	own := f.own.Load()
+	if err := own.refusal(); err != nil && len(s.View.Seed) == 0 {
+		return state.Command{}, err
+	}
+	isWithheld := own.withheldEdit(s) != nil
+	if isWithheld {
+		f.log.Warn("the file has errors, so the stored services stay as they are; see penctl doctor")
+	} else if len(s.View.Seed) == 0 || !usesRevisions(&plan.Local, s.View) {
+		return f.seedInto(s, plan, "start")
+	}
+	c := state.Command{Time: f.clock.At(time.Now()), By: "start"}
+	lines, err := f.sharedLines(s.View)
+	if err == nil {
+		c.Ops, err = s.NewDefaults(lines, &plan.Local)
+	}
+	if err != nil {
+		f.log.Warn("the settings keep their stored defaults", "err", err)
+	}
+	return c, nil
+}
+
+// rise returns the operations that go with a rise of v to the newest state level.
+func (f *fileSettings) rise(v *state.View) ([]state.Op, error) {
+	lines, err := f.sharedLines(v)
+	if err != nil {
+		return nil, fmt.Errorf("find the new defaults: %w", err)
+	}
+	return reload.State{View: v}.Rise(lines, f.local.Load())
 }
 
 // conflicts returns the access lists that the start could not merge, and that still differ from the file.
@@ -109,17 +151,22 @@ func (d *daemon) FileSettings(ctx context.Context, r config.Resolver) ([]byte, e
 	if v := d.state.View(); usesRevisions(d.local.Load(), v) {
 		return v.Seed, nil
 	}
-	var statements []config.Statement
-	if file := d.local.Load().File; file != "" {
-		var err error
-		if statements, err = config.ParseFile(file); err != nil {
-			return nil, err
-		}
-	}
-	plan, err := d.file.planner(r).Plan(ctx, d.file.line.With(statements))
+	plan, _, err := d.planOwnFile(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	seed, err := d.file.now().SeedFor(plan)
 	return seed.Seed, err
+}
+
+// planOwnFile reads this node's file, and plans it with the command line as a start would.
+func (d *daemon) planOwnFile(ctx context.Context, r config.Resolver) (_ *config.Plan, statements []config.Statement, err error) {
+	if file := d.local.Load().File; file != "" {
+		if statements, err = config.ParseFile(file); err != nil {
+			return nil, nil, err
+		}
+	}
+	statements = d.file.line.With(statements)
+	plan, err := d.file.planner(r).Plan(ctx, statements)
+	return plan, statements, err
 }

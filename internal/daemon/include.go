@@ -29,9 +29,11 @@ func (d *daemon) Include(ctx context.Context, by, file string, forced bool) erro
 	if err != nil {
 		return err
 	}
+	local := *d.local.Load()
+	local.Mentioned, _ = d.file.sharedLines(now) // without them, defaults follow more freely
 	plan, err := config.Planner{
 		View:    now,
-		Local:   *d.local.Load(),
+		Local:   local,
 		Now:     d.clock.At(time.Now()).Time(),
 		Running: true,
 	}.Plan(ctx, complete)
@@ -39,6 +41,9 @@ func (d *daemon) Include(ctx context.Context, by, file string, forced bool) erro
 		return err
 	}
 	if err := d.process(ctx, now).Reload(plan, statements); err != nil {
+		return err
+	}
+	if err := judgeIncluded(examineText(plan, statements), now); err != nil {
 		return err
 	}
 	ops := plan.Ops

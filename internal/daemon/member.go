@@ -174,7 +174,8 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 			return m.beforeTransfer(ctx, successor, d.commands)
 		},
 		AfterTransfer: m.afterTransfer,
-		WithRaise:     d.newDefaults,
+		WithRaise:     m.withRaise,
+		CannotFound:   d.file.own.Load().refusal(),
 		Salvage:       d.revisions.Salvage,
 		Network:       d.host.Cluster,
 		Device:        d.host.Disk,

@@ -1,12 +1,14 @@
 package daemon
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"pen/cluster"
 	"pen/internal/admin/commands"
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/state"
 )
@@ -24,7 +26,7 @@ func (m *member) maySkipShared(plan *config.Plan) bool {
 // applyReloadedFile applies a reload's changes to peers, preempt, timing, the virtual addresses and
 // the tracked checks. Other cluster settings, and changes that this node can not make while running,
 // take effect at the next start: words lists them. The notes are for the requester.
-func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string) {
+func (m *member) applyReloadedFile(ctx context.Context, plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string) {
 	back := m.revertsPeerFile(m.filePlan(), plan, before, m.node.View())
 	now, file := m.local.Load().Membership, plan.Local.Membership
 	if words := now.Differs(file); slices.Contains(words, "peers") || slices.Contains(words, "preempt") {
@@ -33,7 +35,9 @@ func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (chang
 			notes = append(notes, fmt.Sprintf("peers: %v", err)) // the rest is in force
 		} else {
 			m.log.Info("peers taken over", "peers", file.Peers, "preempt", file.Preempt, "before", now.Peers)
-			notes, now = append(remarks, thirdVoterNote(m.node.Status(), file)...), mergedMembership(now, file)
+			warnOfThirdVoter(ctx, m.node.Status(), file)
+			notes = remarks
+			now = mergedMembership(now, file)
 		}
 	}
 	note, restart := m.readVIPs(&plan.Local)
@@ -52,13 +56,13 @@ func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (chang
 		words = slices.DeleteFunc(words, func(w string) bool { return w == "vip" })
 	}
 	m.applyTracking()
-	notes = append(notes, m.kernelPathNotes()...)
+	m.warnOfKernelPath(ctx)
 	m.planMu.Lock()
 	m.plan = plan
 	m.node.SetDigest(digest(plan.View, &plan.Local))
 	m.planMu.Unlock()
 	if back != "" {
-		notes = append(notes, "warning: "+back)
+		notice.Warn(ctx, "%s", back)
 		m.log.Warn(back)
 	}
 	return func(l *config.Local) {
@@ -68,13 +72,11 @@ func (m *member) applyReloadedFile(plan *config.Plan, before *state.View) (chang
 	}, words, notes
 }
 
-// thirdVoterNote warns that a longer list of peers does not protect a pair yet.
-func thirdVoterNote(s cluster.NodeStatus, file config.Membership) []string {
-	lacks, protected := s.LacksThirdVoter()
-	if !lacks {
-		return nil
+// warnOfThirdVoter warns that a longer list of peers does not protect a pair yet.
+func warnOfThirdVoter(ctx context.Context, s cluster.NodeStatus, file config.Membership) {
+	if lacks, protected := s.LacksThirdVoter(); lacks {
+		notice.Warn(ctx, "%s", commands.ThirdVoterText(s.Listed, protected && file.QuorumLoss != "hold"))
 	}
-	return []string{"warning: " + commands.ThirdVoterText(s.Listed, protected && file.QuorumLoss != "hold")}
 }
 
 // mergedMembership returns the membership after a reload. quorum_loss changes together with the

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"pen/cluster"
@@ -12,6 +13,18 @@ import (
 	"pen/internal/node/reload"
 	"pen/state"
 )
+
+// firstCommand is only previewed, since the cluster's settings count. seedNewCluster proposes its own.
+func (m *member) firstCommand(plan *config.Plan) (state.Command, error) {
+	return m.file.seed(plan, "start")
+}
+
+// withRaise returns the operations that go with the rise of the cluster's state level.
+func (m *member) withRaise() ([]state.Op, error) {
+	v := m.node.View()
+	ops, err := m.file.rise(v)
+	return slices.Insert(ops, 0, state.Op(state.IfSeed{Sum: v.SeedSum()})), err
+}
 
 // seedNewCluster gives a new cluster its first settings from this node's file. If the cluster has
 // settings already, it only compares them with the file.
@@ -77,15 +90,22 @@ func (m *member) seedCluster(ctx context.Context) error {
 	if m.node.ImportedStandalone() { // the same lines now have another default method
 		into.LastImpliedHash = m.filePlan().ImpliedHash
 	}
-	c, err := m.file.seedInto(into, m.filePlan(), "start")
+	raise := []state.Op{state.SetLevel{Level: state.BaseLevel}}
+	if len(into.View.Seed) == 0 {
+		raise[0] = state.SetLevel{Level: max(state.BaseLevel, m.foundersLevel(ctx))}
+	}
+	var err error
+	if into.View, err = into.View.Preview(state.Command{Ops: raise}); err != nil {
+		return err
+	}
+	c, err := m.file.startCommand(into, m.filePlan())
 	if err != nil {
 		return err
 	}
-	level := state.RequiredLevel(c.Ops)
-	if len(into.View.Seed) == 0 {
-		level = max(level, m.foundersLevel(ctx))
+	if need := state.RequiredLevel(c.Ops); need > into.View.Level() { // no older node could start with this file
+		raise = append([]state.Op{state.SetLevel{Level: need}}, into.View.KeepTunnels()...)
 	}
-	c.Ops = append(c.Ops, state.SetLevel{Level: level})
+	c.Ops = slices.Concat(raise, c.Ops)
 	res, err := m.node.Propose(ctx, c)
 	return errors.Join(err, res.Err)
 }
@@ -114,10 +134,11 @@ func (m *member) adoptSettings() {
 	logSource(m.log, m.local.Load(), m.node.View())
 	c, err := m.file.seed(m.filePlan(), "")
 	m.file.logConflicts(m.log)
+	isEdit, _ := m.file.now().IsEdit(m.filePlan()) // err has the same error
 	switch {
 	case err != nil:
 		m.log.Error("compare the settings with the file", "err", err)
-	case reload.ChangeCount(c.Ops) > 1: // one is the seed, which is no setting
+	case isEdit && reload.ChangeCount(c.Ops) > 1: // one is the seed, which is no setting
 		m.log.Warn("the file differs from the cluster's settings, which count; reload takes the file's", "differences", reload.ChangeCount(c.Ops)-1)
 	}
 	m.owner.SettingsKnown()

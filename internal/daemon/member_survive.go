@@ -10,6 +10,7 @@ import (
 	"pen/internal/admin/commands"
 	"pen/internal/admin/metrics"
 	"pen/internal/base/inet"
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/internal/node/holder"
 	"pen/internal/node/records"
@@ -89,16 +90,15 @@ func (m *member) loadKernelPath(file *state.View) {
 	)
 }
 
-// kernelPathNotes tells whoever has reloaded the file if `survive` cannot work on this node.
-func (m *member) kernelPathNotes() []string {
+// warnOfKernelPath tells whoever has reloaded the file if `survive` cannot work on this node.
+func (m *member) warnOfKernelPath(ctx context.Context) {
 	if !m.survivalNeeds(m.node.View()).Kernel {
-		return nil
+		return
 	}
 	m.kernelPath.Start()
 	if err := m.kernelPath.LoadErr(); err != nil {
-		return []string{"warning: survive: " + err.Error()}
+		notice.Warn(ctx, "survive: %v", err)
 	}
-	return nil
 }
 
 func (m *member) runSurvival(ctx context.Context) {

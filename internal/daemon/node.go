@@ -13,7 +13,9 @@ import (
 
 // node is the life of a standaloneNode or a member.
 type node interface {
-	// start comes after the change of user, before run. seed merges the file into the state.
+	// firstCommand returns the command that merges the file into the state. Its ports are opened at once.
+	firstCommand(*config.Plan) (state.Command, error)
+	// start comes after the change of user, before run. seed is the result of firstCommand.
 	start(ctx context.Context, seed state.Command) error
 	// run keeps the state, and takes part in the cluster, until ctx ends.
 	run(ctx context.Context) error
@@ -63,7 +65,7 @@ type hooks struct {
 	maySkipShared func(*config.Plan) bool
 	// reloaded gets the plan of a reloaded file and the settings before it. It returns the change
 	// to the local settings, the keywords that need a restart, and notes for the requester.
-	reloaded func(plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string)
+	reloaded func(ctx context.Context, plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string)
 }
 
 // noHooks do nothing.
@@ -77,7 +79,7 @@ var noHooks = hooks{
 	reloading:     func(*config.Local) error { return nil },
 	lacksQuorum:   func() bool { return false },
 	maySkipShared: func(*config.Plan) bool { return false },
-	reloaded: func(*config.Plan, *state.View) (func(*config.Local), []string, []string) {
+	reloaded: func(context.Context, *config.Plan, *state.View) (func(*config.Local), []string, []string) {
 		return func(*config.Local) {}, nil, nil
 	},
 }

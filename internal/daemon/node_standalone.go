@@ -39,15 +39,12 @@ func (d *daemon) openStandalone(plan *config.Plan) error {
 	return nil
 }
 
+func (n standaloneNode) firstCommand(plan *config.Plan) (state.Command, error) {
+	return n.daemon.file.startCommand(n.daemon.file.now(), plan)
+}
+
 // start commits and applies the seed.
 func (n standaloneNode) start(ctx context.Context, seed state.Command) error {
-	if n.View().Revision().Number > 0 && len(seed.Ops) == 0 { // no file is merged, which would bring the new defaults
-		ops, err := n.daemon.newDefaults()
-		if err != nil {
-			n.daemon.log.Warn("the settings keep their stored defaults", "err", err)
-		}
-		seed.Ops = ops
-	}
 	seed, err := n.withLevel(seed)
 	if err != nil {
 		return err
@@ -100,17 +97,29 @@ func (n standaloneNode) record(ctx context.Context, c state.Command) (state.Resu
 	return n.Propose(ctx, c)
 }
 
-// withLevel raises the level when a command needs that. A new state begins at the newest level,
+// withLevel raises the level when a command needs or asks for that. A new state begins at the newest level,
 // since no older program will have to read it.
 func (n standaloneNode) withLevel(c state.Command) (state.Command, error) {
-	need := state.RequiredLevel(c.Ops)
-	if n.View().Index == 0 {
+	now, need := n.View(), state.RequiredLevel(c.Ops)
+	if now.Index == 0 || slices.Contains(c.Ops, state.Op(state.SetLevel{Level: state.NewestLevel})) {
 		need = state.NewestLevel
 	}
-	if need > n.View().Level() {
-		c.Ops = slices.Insert(slices.Clone(c.Ops), 0, state.Op(state.SetLevel{Level: need}))
+	if need <= now.Level() {
+		return c, nil
 	}
-	return c, nil
+	raise := []state.Op{state.SetLevel{Level: need}}
+	if need == state.BaseLevel || now.Index == 0 {
+		c.Ops = slices.Concat(raise, c.Ops)
+		return c, nil
+	}
+	c.Ops = slices.Concat(raise, now.KeepTunnels(), c.Ops) // a line of the command may decide otherwise
+	after, err := now.Preview(c)
+	if err != nil {
+		return c, err
+	}
+	more, err := n.daemon.file.rise(after)
+	c.Ops = append(c.Ops, more...)
+	return c, err
 }
 
 func (n standaloneNode) counters(m metrics.Sink) {

@@ -31,12 +31,16 @@ func (d *daemon) Reload(ctx context.Context, by string, forced bool) (reply []st
 		return nil, err
 	}
 	before, local := d.state.View(), d.local.Load()
+	text, err := d.judgeFile(ctx, file)
+	if err != nil {
+		return nil, err
+	}
 	notes, err := d.applyFile(ctx, by, file, forced)
 	if err != nil {
 		return nil, err
 	}
 	d.file.unmerged.Store(nil)
-	warnOfIdleLines(ctx, &file)
+	d.file.own.Store(text)
 	d.tellOfReload(ctx, &file.Plan.Local, before, d.state.View())
 	changes := append(config.Differences(before, d.state.View()), config.LocalDifferences(local, d.local.Load())...)
 	facts := []any{"file", local.File, "by", by, "changes", len(changes)}
@@ -79,6 +83,16 @@ func (d *daemon) readAgain(ctx context.Context) (file reload.Input, err error) {
 	return file, d.hooks.reloading(&file.Plan.Local)
 }
 
+// judgeFile refuses a file that was read again for its faults, or else gives its warnings.
+func (d *daemon) judgeFile(ctx context.Context, file reload.Input) (*examinedText, error) {
+	text := examineText(file.Plan, file.Line.With(file.Statements))
+	if err := d.file.judgeReload(text, d.file.now()); err != nil {
+		return nil, err
+	}
+	tellOfFindings(ctx, text.findings, text.sum == d.file.own.Load().sum)
+	return text, nil
+}
+
 // reloadOps returns the operations that merge a file into the state now.
 func (d *daemon) reloadOps(ctx context.Context, file reload.Input, now reload.State) ([]state.Op, error) {
 	if usesRevisions(&file.Plan.Local, now.View) {
@@ -103,7 +117,7 @@ func (d *daemon) applyFile(ctx context.Context, by string, file reload.Input, fo
 	if notes, err = d.reloadFiles(); err != nil {
 		return nil, err
 	}
-	change, words, more := d.hooks.reloaded(plan, before)
+	change, words, more := d.hooks.reloaded(ctx, plan, before)
 	movePorts, stay := d.movePorts(ctx, &plan.Local)
 	d.setLocal(func(l *config.Local) {
 		change(l)

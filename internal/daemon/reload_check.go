@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/internal/admin/commands"
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/state"
 )
@@ -17,6 +18,9 @@ func (d *daemon) CheckReload(ctx context.Context, forced bool) (reply []string, 
 	defer d.reloadMu.Unlock()
 	file, err := d.readAgain(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := d.judgeFile(ctx, file); err != nil {
 		return nil, err
 	}
 	now := d.file.now()
@@ -30,7 +34,6 @@ func (d *daemon) CheckReload(ctx context.Context, forced bool) (reply []string, 
 	}
 	local, want := d.local.Load(), &file.Plan.Local
 	d.warnOfLosses(ctx, now.View, after)
-	warnOfIdleLines(ctx, &file)
 	d.tellOfReload(ctx, want, now.View, after)
 	next := *local
 	d.applyReload(file.Plan, file.Complete)(&next)
@@ -50,7 +53,7 @@ func (d *daemon) CheckReload(ctx context.Context, forced bool) (reply []string, 
 		reply = append(reply, strings.Join(words, ", ")+": changed too; the reload will say if that needs a restart")
 	}
 	if err := d.committer.changeable(forced); err != nil && slices.ContainsFunc(ops, changesSettings) {
-		reply = append(reply, "warning: the shared settings cannot be changed now: "+err.Error())
+		notice.Warn(ctx, "the shared settings cannot be changed now: %v", err)
 	}
 	if len(reply) == 0 {
 		return []string{"no difference"}, nil

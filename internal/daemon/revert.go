@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 
-	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/internal/node/dns"
 	"pen/internal/node/reload"
@@ -30,10 +29,12 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check,
 		return nil, err
 	}
 	changes := config.Differences(now, want)
-	if len(changes) > 0 { // the file may be one that a reload has refused
-		for _, f := range d.examineFiles().Misplaced {
-			notice.Warn(ctx, "%v", f.Err())
+	own := d.file.own.Load()
+	if len(changes) > 0 && now.Revision().Number == 0 { // the file may be one that a reload has refused
+		if plan, statements, err := d.planOwnFile(ctx, noLookup); err == nil {
+			own = examineText(plan, statements)
 		}
+		tellOfFindings(ctx, own.findings.Strict(), false)
 	}
 	if len(changes) == 0 || check {
 		return changes, nil
@@ -42,7 +43,10 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check,
 	if err != nil {
 		return nil, err
 	}
-	ops := append([]state.Op{state.IfSeed{Sum: now.SeedSum()}},
-		state.Merge(now, want, now)...)
-	return changes, d.Change(ctx, by, append(ops, remember), func(*config.Local) {}, forced)
+	ops := append([]state.Op{state.IfSeed{Sum: now.SeedSum()}}, state.Merge(now, want, now)...)
+	if err := d.Change(ctx, by, append(ops, remember), func(*config.Local) {}, forced); err != nil {
+		return changes, err
+	}
+	d.file.own.Store(own)
+	return changes, nil
 }

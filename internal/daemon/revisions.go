@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -111,12 +110,10 @@ func (d *daemon) reviseAt(ctx context.Context, now reload.State, by string, r re
 		}
 		return []string{fmt.Sprint("no difference: revision ", number)}, nil
 	case check:
-		commands.AddNote(ctx, "nothing was done")
-		return append(commands.ChangeLines(changes, len(changes)), files...), nil
+		return slices.Concat(commands.ChangeLines(changes, len(changes)), files, []string{"nothing was done"}), nil
 	}
 	d.log.Info("revision added", "revision", number, "by", by, "changes", len(changes), "files", len(files))
-	commands.AddNote(ctx, fmt.Sprint("revision ", number))
-	return append(commands.ChangeLines(changes, commands.MaxReportedChanges), files...), nil
+	return slices.Concat(commands.ChangeLines(changes, commands.MaxReportedChanges), files, []string{fmt.Sprint("revision ", number)}), nil
 }
 
 // commitRevision checks the operations of a request and, without check, commits them. It returns the
@@ -137,7 +134,7 @@ func (d *daemon) commitRevision(
 		if err := r.Refusal(b); err != nil {
 			return nil, err
 		}
-		commands.AddNote(ctx, "warning: "+b.Text)
+		notice.Warn(ctx, "%s", b.Text)
 	}
 	warnOfUnusedCertificates(ctx, after)
 	if check {
@@ -155,8 +152,8 @@ func warnOfUnusedCertificates(ctx context.Context, v *state.View) {
 	}
 	for _, s := range seed.Services {
 		if now := v.Service(s.Name); now != nil && s.TLS.Certificate != "" && now.TLS.Certificate != s.TLS.Certificate {
-			commands.AddNote(ctx, "warning: service "+s.Name+" does not use the revision's certificate, since a command or a restore "+
-				"has changed ssl_certificate: see penctl diff and penctl revert")
+			notice.Warn(ctx, "service %s does not use the revision's certificate, since a command or a restore "+
+				"has changed ssl_certificate: see penctl diff and penctl revert", s.Name)
 		}
 	}
 }
@@ -179,14 +176,15 @@ func (d *daemon) mergeDraft(ctx context.Context, now reload.State, r revision.Re
 	if err := d.process(ctx, now.View).Reload(&whole, draft.Statements); err != nil {
 		return nil, err
 	}
-	tellOfFindings(ctx, r, config.Checker{}.Examine(plan, draft.Statements))
-	if statements, err := draft.LastStatements(); err == nil {
-		planner.AllowUnresolved = true // only its keywords count
-		planner.Resolve = func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }
-		if last, err := planner.Plan(ctx, statements); err == nil {
-			now.NewLines = reload.NewLines(last, plan)
-			now.LastImpliedHash = last.ImpliedHash
-		}
+	text := examineText(plan, draft.Statements)
+	last, _ := d.file.revisionText(now.View) // an unreadable revision can be replaced
+	if err := judgeDraft(r, text, last); err != nil {
+		return nil, err
+	}
+	tellOfFindings(ctx, slices.DeleteFunc(text.findings, isAboutOwnFile), r.Replaces())
+	if last != nil {
+		now.NewLines = reload.NewLines(last.plan, plan)
+		now.LastImpliedHash = last.plan.ImpliedHash
 	}
 	return now.Merge(plan)
 }
@@ -202,6 +200,7 @@ func (d *daemon) resolveAgain(ctx context.Context, now reload.State, draft *revi
 	for _, n := range plan.Unresolved {
 		notice.Warn(ctx, "%v: %s keeps its last address: %v", n.Pos, n.Name, n.Err)
 	}
+	tellOfFindings(ctx, slices.DeleteFunc(examineText(plan, draft.Statements).findings.Strict(), isAboutOwnFile), false)
 	now.LastImpliedHash = plan.ImpliedHash
 	return now.Merge(plan)
 }

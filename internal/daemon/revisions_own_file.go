@@ -38,7 +38,7 @@ func (d *daemon) checkOwnFile(ctx context.Context, file reload.Input, now *state
 	}
 	if !own.StoredConfig {
 		d.log.Warn(ignoredFile(now))
-		commands.AddNote(ctx, "warning: "+ignoredFile(now))
+		notice.Warn(ctx, "%s", ignoredFile(now))
 		return nil
 	}
 	seed, err := reload.LastFileSettings(now)
@@ -48,12 +48,12 @@ func (d *daemon) checkOwnFile(ctx context.Context, file reload.Input, now *state
 	if err := own.CheckAllowed(seed); err != nil && !local.StoredConfig {
 		return err // changing over would stop a check that works
 	} else if err != nil {
-		commands.AddNote(ctx, "warning: "+err.Error())
+		notice.Warn(ctx, "%v", err)
 	}
 	if now.Revision().Number == 0 { // the settings still name this machine's pages and passwords
 		own.PublicFiles = slices.Compact(slices.Sorted(slices.Values(slices.Concat(own.PublicFiles, local.PublicFiles))))
 		own.PasswordUses = local.PasswordUses
-		commands.AddNote(ctx, "the shared settings stay as they are until penctl apply FILE")
+		notice.Hint(ctx, "the shared settings stay as they are until penctl apply FILE")
 	} else {
 		notice.Advise(ctx, "a reload reads only this node's own file: services, access lists and their certificates need penctl apply FILE")
 	}
@@ -92,6 +92,10 @@ func (d *daemon) DropRevisions(ctx context.Context, by string, forced bool) ([]s
 	if err := d.process(ctx, now.View).Reload(file.Plan, file.Statements); err != nil {
 		return nil, err
 	}
+	text := examineText(file.Plan, file.Line.With(file.Statements))
+	if err := text.refusal(); err != nil {
+		return nil, err
+	}
 	if err := revision.CheckOwnRevocations(d.revisions.WithFiles(now.View), file.Plan.View); err != nil {
 		return nil, err
 	}
@@ -102,7 +106,8 @@ func (d *daemon) DropRevisions(ctx context.Context, by string, forced bool) ([]s
 	if err := d.changeState(ctx, by, append(ops, state.DropRevisions{}), forced); err != nil {
 		return nil, err
 	}
+	d.file.own.Store(text)
 	d.log.Info("revisions dropped", "by", by)
-	commands.AddNote(ctx, "the shared settings come from the nodes' files again")
+	notice.Hint(ctx, "the shared settings come from the nodes' files again")
 	return commands.ChangeLines(config.Differences(now.View, d.state.View()), commands.MaxReportedChanges), nil
 }

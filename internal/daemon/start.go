@@ -182,7 +182,7 @@ func (d *daemon) open(ctx context.Context, plan *config.Plan, parent *background
 		return err
 	}
 	defer func() { err = errors.Join(err, d.state.Close()) }()
-	seed, err := d.file.seed(plan, "start")
+	seed, err := d.node.firstCommand(plan)
 	if err != nil {
 		return err
 	}
@@ -236,6 +236,9 @@ func (d *daemon) setNode(n node, c committer, s stateStore) {
 	d.clock = state.NewClock(func() state.Time { return s.View().Time })
 	d.file.state = s
 	d.file.clock = d.clock
+	d.file.local = &d.local
+	d.file.revisions = &d.revisions
+	d.file.log = d.log
 }
 
 // build creates the components and connects them to the state and to each other. It opens nothing.
@@ -260,6 +263,8 @@ func (d *daemon) build(o proxy.Options, mayForward func() (packets, answers bool
 		Revisions:    &d.revisions,
 		Discoverer:   d.discoverer,
 		Conflicts:    d.file.conflicts,
+		Faults:       d.file.faults,
+		SharedLines:  d.file.sharedLines,
 		ExamineFiles: d.examineFiles,
 		Routing:      d.host.Routing,
 	})

@@ -43,9 +43,8 @@ func (h *Handler) accessList(ctx context.Context, r request) error {
 	return nil
 }
 
-// warnOfLists adds a warning to the reply for each access list with which a command has locked
-// everybody out, or whose verdict on unlisted clients it has reversed by removing an entry.
-// An added entry that opens a list gets a notice.
+// warnOfLists warns of each access list with which a command has locked everybody out, or whose verdict
+// on unlisted clients it has reversed.
 func warnOfLists(ctx context.Context, r request, before, after *state.View) {
 	edits := r.name() == "acl" && !r.No && !r.AsksValue() && !r.AsksHits()
 	selects := (r.name() == "client_acl" || r.name() == "control_acl") && !r.AsksValue()
@@ -60,7 +59,7 @@ func warnOfLists(ctx context.Context, r request, before, after *state.View) {
 		was, is, who := before.List(l), after.List(l), lockedOut(after, l)
 		switch {
 		case who != "" && (edits || selects || who != lockedOut(before, l) || !slices.Contains(usedBefore, l)):
-			fmt.Fprintf(r.w, "warning: access list %v now denies %s\n", l, who)
+			notice.Warn(ctx, "access list %v now denies %s", l, who)
 		case was == nil, is == nil, was.PermitsByDefault() == is.PermitsByDefault():
 		case !r.RemovesEntry():
 			if edits && is.PermitsByDefault() {
@@ -68,9 +67,9 @@ func warnOfLists(ctx context.Context, r request, before, after *state.View) {
 					"to undo that, run penctl acl %[1]v remove %s", l, config.EntryText(is.Entries[len(is.Entries)-1]))
 			}
 		case is.PermitsByDefault():
-			fmt.Fprintf(r.w, "warning: access list %v now permits every client that no entry matches, because its last entry denies\n", l)
+			notice.Warn(ctx, "access list %v now permits every client that no entry matches, because its last entry denies", l)
 		default:
-			fmt.Fprintf(r.w, "warning: access list %v now denies every client that no entry matches, because its last entry permits\n", l)
+			notice.Warn(ctx, "access list %v now denies every client that no entry matches, because its last entry permits", l)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"pen/internal/base/notice"
 	"pen/state"
 )
 
@@ -19,9 +20,9 @@ func (h *Handler) bans(_ context.Context, r request) error {
 }
 
 // unbanned answers `unban`, which has been carried out.
-func (h *Handler) unbanned(_ context.Context, r request) error {
+func (h *Handler) unbanned(ctx context.Context, r request) error {
 	if b, ok := h.banOf(r.BanPrefix()); ok {
-		fmt.Fprintf(r.w, "warning: %s is still banned as part of %s\n", r.arg(0), b.Clients())
+		notice.Warn(ctx, "%s is still banned as part of %s", r.arg(0), b.Clients())
 	}
 	return nil
 }

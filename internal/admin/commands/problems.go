@@ -40,6 +40,8 @@ func setProblems(n *facts.Node, c *clusterStatus, ofNodes []facts.Problem) {
 		case p.Kind == facts.AddressKept && serverless: // it repeats the service's problem
 		case p.Check == keyCheck && slices.ContainsFunc(all, func(o facts.Problem) bool { return o.Check == keyCheck && o.Node == p.Node }):
 			// Each node that has refused the peer reports it.
+		case p.Kind == facts.Misplaced && slices.ContainsFunc(all, func(o facts.Problem) bool { return o.Text == p.Text }):
+			// Each node reports the faults of the shared settings.
 		default:
 			all = append(all, p)
 		}
@@ -97,7 +99,7 @@ func (h *Handler) nodeProblems(c *clusterStatus) (all []facts.Problem) {
 			all = append(all, f)
 		}
 	}
-	all = slices.Concat(all, h.sourceProblems(), h.conflictProblems(), h.revocationProblems(), h.userFileProblems())
+	all = slices.Concat(all, h.sourceProblems(), h.conflictProblems(), h.faultProblems(), h.revocationProblems(), h.userFileProblems())
 	if h.Discoverer != nil {
 		all = append(all, discoveryProblems(h.Discoverer.Troubles())...)
 	}
@@ -119,7 +121,7 @@ func (h *Handler) nodeProblems(c *clusterStatus) (all []facts.Problem) {
 }
 
 // askOthers sends a query to the other live nodes in parallel, and returns the answers that arrive
-// within holderTimeout, in the order of the members. An older version gives none.
+// within holderTimeout, in the order of the members.
 func askOthers[T any](ctx context.Context, h *Handler, c *clusterStatus, what string) []T {
 	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
 	defer cancel()

@@ -139,7 +139,7 @@ func (h *Handler) restoreRevision(ctx context.Context, r request, have, backup *
 		return nil, err
 	}
 	for _, b := range revision.Setbacks(have, backup.WithFiles(files)) {
-		AddNote(ctx, "warning: "+b.Text)
+		notice.Warn(ctx, "%s", b.Text)
 	}
 	add, err := h.Revisions.Seal(have, files, h.Author("restore, "+r.by))
 	return []state.Op{state.IfSeed{Sum: have.SeedSum()}, state.SetSeed{Seed: backup.Seed}, add}, err

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"pen/internal/admin/replies"
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/state"
 )
@@ -69,12 +70,10 @@ func (h *Handler) executeAmong(ctx context.Context, r request, named []*state.Se
 		}
 		return h.queryEach(ctx, r, named, "%s: %s\n")
 	}
-	reply, err := h.replyTo(ctx, r)
+	err := h.executeIn(ctx, r)
 	if h.State.View().Service(r.Service).Listen.Text == "" {
-		reply = strings.TrimPrefix(strings.TrimSuffix(reply, "\n")+"\n", "\n") +
-			replies.UnusedDefault + "; put `service NAME` before the command; services: " + config.ServiceNames(named) + "\n"
+		notice.Warn(ctx, "the service default is unused; put `service NAME` before the command; services: %s", config.ServiceNames(named))
 	}
-	r.w.WriteString(reply)
 	return err
 }
 

@@ -58,6 +58,8 @@ const (
 	NodeIneligible Kind = "node_ineligible"
 	FileDiffers    Kind = "file"
 	FileConflict   Kind = "file_conflict"
+	Misplaced      Kind = "misplaced"
+	Unmerged       Kind = "unmerged"
 	FileIgnored    Kind = "file_ignored"
 	NoRevision     Kind = "no_revision"
 	NotReplicated  Kind = "not_replicated"

@@ -95,7 +95,7 @@ func findingsByLine(file string, wanted func(config.Finding) bool) map[int]strin
 		}
 		return byLine
 	}
-	for _, f := range (config.Checker{Starting: true}).Examine(plan, statements) {
+	for _, f := range (config.Checker{}).Examine(plan, statements).Lenient() {
 		if wanted(f) {
 			byLine[f.Line] = f.What
 		}

@@ -39,6 +39,11 @@ const ConflictRemedy = "penctl diff shows what commands have changed: make those
 // MergeAtStart is Merge, but skips the lists that have a conflict. They also keep their seed, so the
 // next merge sees the same change.
 func (f State) MergeAtStart(plan *config.Plan) ([]state.Op, []state.Conflict, error) {
+	condition := state.IfSeed{Sum: f.View.SeedSum()} // another node may reload before this is committed
+	defaults, f, err := f.withNewDefaults(plan.Mentioned, &plan.Local)
+	if err != nil {
+		return nil, nil, err
+	}
 	before, want, err := f.versions(plan)
 	if err != nil {
 		return nil, nil, err
@@ -47,37 +52,25 @@ func (f State) MergeAtStart(plan *config.Plan) ([]state.Op, []state.Conflict, er
 	for _, c := range conflicts {
 		want = want.WithList(c.List, before.List(c.List))
 	}
-	if before, err = withImplied(before, f.View, plan.Implied, true); err != nil {
-		return nil, nil, err
-	}
 	before = state.KeepChosenMethods(before, want, f.View, plan.ImpliedHash, f.LastImpliedHash)
 	before = state.Restate(before, want, f.View, f.NewLines)
 	ops, err := f.complete(plan, want, state.Merge(before, want, f.View))
-	return ops, conflicts, err
-}
-
-// MergeImplied is Merge for the plan's implied lines alone. It gives settings that an earlier version has
-// stored the defaults of this one, and applies no edit of the files.
-func (f State) MergeImplied(plan *config.Plan) ([]state.Op, error) {
-	seed, err := LastFileSettings(f.View)
-	if err != nil {
-		return nil, err
-	}
-	before, errBefore := withImplied(seed, f.View, plan.Implied, true)
-	want, err := withImplied(seed, f.View, plan.Implied, false)
-	if err := errors.Join(errBefore, err); err != nil {
-		return nil, err
-	}
-	return f.complete(&config.Plan{}, want, state.Merge(before, want, f.View))
+	return slices.Concat([]state.Op{condition}, defaults, ops), conflicts, err
 }
 
 // overwrite is Merge for a file that wins anyway.
 func (f State) overwrite(plan *config.Plan) ([]state.Op, error) {
+	condition := state.IfSeed{Sum: f.View.SeedSum()}
+	defaults, f, err := f.withNewDefaults(plan.Mentioned, &plan.Local)
+	if err != nil {
+		return nil, err
+	}
 	before, want, err := f.versions(plan)
 	if err != nil {
 		return nil, err
 	}
-	return f.complete(plan, want, state.Overwrite(before, want, f.View))
+	ops, err := f.complete(plan, want, state.Overwrite(before, want, f.View))
+	return slices.Concat([]state.Op{condition}, defaults, ops), err
 }
 
 // versions returns the settings of the files when they were last read, and now.
@@ -85,7 +78,7 @@ func (f State) versions(plan *config.Plan) (before, want *state.View, err error)
 	if before, err = LastFileSettings(f.View); err != nil {
 		return nil, nil, err
 	}
-	if want, err = f.withNewServiceLimits(plan, before); err != nil {
+	if want, err = f.wanted(plan, before); err != nil {
 		return nil, nil, err
 	}
 	want, err = dns.FillAddresses(want, before, f.View)
@@ -109,8 +102,7 @@ func (f State) complete(plan *config.Plan, want *state.View, ops []state.Op) ([]
 	if len(ops) > 0 || !bytes.Equal(remember.Seed, have.Seed) {
 		ops = append(ops, remember)
 	}
-	// Another node may reload its file before this command is committed.
-	return slices.Insert(ops, 0, state.Op(state.IfSeed{Sum: have.SeedSum()})), nil
+	return ops, nil
 }
 
 // LastFileSettings returns the seed: the settings that the files gave when they were last read.
@@ -121,7 +113,11 @@ func ChangeCount(merge []state.Op) int { return len(merge) - 1 }
 
 // SeedOf returns the operation that records the settings of v as the seed.
 func SeedOf(v *state.View) (state.SetSeed, error) {
-	b, err := state.Command{Ops: state.Ops(v)}.Append(nil)
+	ops := state.Ops(v)
+	if v.Level() >= ownDefaults.Level {
+		ops = append(ops, ownDefaults)
+	}
+	b, err := state.Command{Ops: ops}.Append(nil)
 	return state.SetSeed{Seed: b}, err
 }
 
@@ -147,27 +143,4 @@ func NewLines(last, now *config.Plan) (lines []state.Set) {
 		}
 	}
 	return lines
-}
-
-// withImplied returns base, the file as last read, with those of the implied operations whose setting
-// it leaves unset. With onlyChosen, it takes only those whose setting a command has changed in have. A
-// merge from that result does not see the new default as an edit, and so keeps the command's value.
-func withImplied(base, have *state.View, implied []state.Op, onlyChosen bool) (*state.View, error) {
-	unset := state.Defaults()
-	return base.Preview(state.Command{Ops: slices.DeleteFunc(slices.Clone(implied), func(o state.Op) bool {
-		var isUnset, chosen bool
-		switch o := o.(type) {
-		case state.Set:
-			if o.Option.Global() {
-				isUnset, chosen = base.Global.Get(o.Option) == new(state.Global).Get(o.Option), have.Global.Get(o.Option) != base.Global.Get(o.Option)
-			} else if b, h := base.Service(o.Service), have.Service(o.Service); b != nil && h != nil {
-				isUnset, chosen = b.Get(o.Option) == unset.Get(o.Option), h.Get(o.Option) != b.Get(o.Option)
-			}
-		case state.SetHeader:
-			if b, h := base.Service(o.Service), have.Service(o.Service); b != nil && h != nil {
-				isUnset, chosen = len(b.Headers.Of(o.Rule.Header())) == 0, len(h.Headers.Of(o.Rule.Header())) > 0
-			}
-		}
-		return !isUnset || (onlyChosen && !chosen)
-	})})
 }

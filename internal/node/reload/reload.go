@@ -62,7 +62,7 @@ func Ops(ctx context.Context, in Input) (ops []state.Op, err error) {
 	}
 	switch {
 	case fileWins:
-		if want, err = in.applyOnTop(ctx, merge, want.Implied); err != nil {
+		if want, err = in.applyOnTop(ctx, merge); err != nil {
 			return nil, err
 		}
 		ops = slices.Concat(state.Diff(now, want.View), FailureOps(merge), FailureOps(want.Ops))
@@ -91,7 +91,7 @@ func (in *Input) planWithFileLast(ctx context.Context) (*config.Plan, error) {
 }
 
 // applyOnTop returns the plan for the file, applied to the result of a merge.
-func (in *Input) applyOnTop(ctx context.Context, merge, implied []state.Op) (*config.Plan, error) {
+func (in *Input) applyOnTop(ctx context.Context, merge []state.Op) (*config.Plan, error) {
 	merged, err := in.View.Preview(state.Command{Time: state.At(in.Now), Ops: merge})
 	if err != nil {
 		return nil, err
@@ -101,7 +101,6 @@ func (in *Input) applyOnTop(ctx context.Context, merge, implied []state.Op) (*co
 		Local:   in.Local,
 		Now:     in.Now,
 		Rebuild: true,
-		Implied: implied,
 		Resolve: in.Planner.Resolve,
 		InForce: in.View,
 	}.Plan(ctx, in.Complete)

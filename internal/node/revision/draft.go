@@ -177,11 +177,6 @@ func (d *Draft) tell(kind notice.Kind, format string, args ...any) {
 	d.Notices = append(d.Notices, notice.Notice{Kind: kind, Text: fmt.Sprintf(format, args...)})
 }
 
-// LastStatements returns the statements of the current revision. It fails if there is no revision.
-func (d *Draft) LastStatements() ([]config.Statement, error) {
-	return Statements(d.current)
-}
-
 // Names returns the names of all files: the main text, the other texts, and the rest.
 func Names(f *state.Files) []string {
 	texts := slices.DeleteFunc(slices.Sorted(maps.Keys(f.Texts)), func(name string) bool { return name == f.Main })

@@ -1,0 +1,34 @@
+package commands
+
+import (
+	"pen/internal/admin/facts"
+	"pen/internal/config"
+)
+
+// Faults are what `pen --check` would refuse in the configuration of a running site.
+type Faults struct {
+	Lines    config.Report
+	Unmerged bool // the node's file has an edit that is not in force because of them
+}
+
+// faultProblems reports the faults of the configuration.
+func (h *Handler) faultProblems() (all []facts.Problem) {
+	if h.Faults == nil {
+		return nil
+	}
+	found := h.Faults()
+	if found.Unmerged {
+		all = append(all, facts.Problem{
+			Kind: facts.Unmerged, Text: "the services in " + h.Local().File + " differ from the stored ones, and are not in force",
+			Why: "a file with errors changes no service", Fix: "correct what `pen --check` reports, and reload",
+		})
+	}
+	for _, f := range found.Lines {
+		all = append(all, facts.Problem{
+			Kind: facts.Misplaced, Text: f.Err().Error(),
+			Why: "the configuration does not act as it reads, and no edit is accepted until that is corrected",
+			Fix: "correct the file, and reload or apply it",
+		})
+	}
+	return all
+}

@@ -1,0 +1,103 @@
+package config
+
+import (
+	"slices"
+
+	"pen/state"
+)
+
+// Judge returns the strict findings that the statement's command c adds to the settings, and the other
+// settings that it leaves idle. An error among them refuses the command. Faults that the settings have
+// already refuse nothing.
+func (s *Statement) Judge(before *state.View, c state.Command, local *Local) Report {
+	after, err := before.Preview(c)
+	if err != nil || len(c.Ops) == 0 {
+		return nil // the change reports the error
+	}
+	last, now := examineState(before, local, nil), examineState(after, local, []Statement{*s})
+	known := last.findings.Strict()
+	found := slices.DeleteFunc(now.findings.Strict().LenientFor(known), func(f Finding) bool { return f.Severity != SeverityError })
+	if s.prepares(now) {
+		for i := range found {
+			if found[i].Idle {
+				found[i].Severity = SeverityWarning
+			}
+		}
+	}
+	found = append(found, s.sideEffects(last, now)...)
+	if (s.isClassic() && len(after.Services) == 1) || s.isEmergency() {
+		return found.Lenient()
+	}
+	return found
+}
+
+func examineState(v *state.View, local *Local, statements []Statement) *checks {
+	c := &checks{Plan: &Plan{View: v, Local: *local}, positions: positionsOf(statements, v)}
+	c.run(statements)
+	return c
+}
+
+// prepares reports whether a command may come before the one that makes it act. Commands come one at a
+// time, so the safe order protects a service before it gets clients. A certificate cannot be loaded before
+// its key.
+func (s *Statement) prepares(c *checks) bool {
+	own := setting{serviceOr(c.View, s.Service), s.Keyword.Name, c}
+	return s.Keyword.Name == "ssl_key" || (s.Keyword.PerService && len(own.listeners()) == 0)
+}
+
+// isEmergency reports whether a command takes a server or its check out, which must always work.
+func (s *Statement) isEmergency() bool {
+	return s.No && slices.Contains([]string{"server", "discover", "health"}, s.Keyword.Name)
+}
+
+// sideEffects returns a finding for each other setting that clients meet without its effect after a
+// command, and did not before. For an access or TLS setting the finding is strict.
+func (s *Statement) sideEffects(last, now *checks) (all Report) {
+	for _, service := range now.View.Services {
+		for _, k := range table {
+			after := setting{service, k.Name, now}
+			isOwn := k.Name == s.Keyword.Name && service.Name == s.Service
+			if isOwn || !k.PerService || isImplied(k.Name) || !after.isSet() {
+				continue
+			}
+			why := after.whyIdleForClients()
+			before := setting{serviceOr(last.View, service.Name), k.Name, last}
+			if why == "" || !before.isSet() || before.whyIdleForClients() != "" {
+				continue
+			}
+			if len(before.listeners()) == 0 && after.actsElsewhere() { // as a line of `defaults` may
+				continue
+			}
+			strict := declarations[k.Name].guards && k.Name != "ssl_key"
+			what := "after this command, " + inService(service.Name, k.Name+" "+why)
+			if strict {
+				what += "; remove that setting first, or change both in a file"
+			}
+			all = append(all, now.finding(strict, Pos{}, what))
+		}
+	}
+	return all
+}
+
+// isSet reports whether the state shows that the setting is on.
+func (s *setting) isSet() bool {
+	isRules := s.word == "path" || s.word == "header" || s.word == "health_header"
+	return (isRules || len(s.options()) > 0) && s.isOn()
+}
+
+// whyIdleForClients is whyIdle, but "" in a service that no client reaches.
+func (s *setting) whyIdleForClients() string {
+	d := declarations[s.word]
+	if len(s.listeners()) == 0 || s.isRepeated(&d) {
+		return ""
+	}
+	return s.whyIdle(&d)
+}
+
+// actsElsewhere reports whether the setting has the same value, and an effect, in another service.
+func (s *setting) actsElsewhere() bool {
+	d := declarations[s.word]
+	return slices.ContainsFunc(s.all.View.Services, func(other *state.Service) bool {
+		return s.isSameIn([]*state.Service{other}) && (&setting{other, s.word, s.all}).whyIdle(&d) == ""
+	})
+}

@@ -1,0 +1,48 @@
+package config
+
+import (
+	"slices"
+
+	"pen/state"
+)
+
+// classicServerKeys are the keys that `server` has in the classic pen.
+var classicServerKeys = []string{"acl", "address", "port", "max", "hard", "blacklist", "weight", "prio"}
+
+// isClassic reports whether the classic pen accepts the statement.
+func (s *Statement) isClassic() bool {
+	switch {
+	case s.omitted:
+		return true
+	case s.Service != state.DefaultService, s.inherited, s.shortForm:
+		return false
+	case s.quiet: // a short option or a positional argument
+		return true
+	case s.Keyword.NotOriginal:
+		return false
+	case len(s.Args) == 0:
+		return true
+	}
+	switch s.Keyword.Name {
+	case "acl", "client_acl", "control_acl", "tarpit_acl":
+		return s.Args[0].list().Name == ""
+	case "server":
+		return s.isClassicServer()
+	}
+	return true
+}
+
+func (s *Statement) isClassicServer() bool {
+	for i := 1; i+1 < len(s.Args); i += 2 {
+		key, value := s.Args[i].Text, s.Args[i+1]
+		if !slices.Contains(classicServerKeys, key) || (key == "acl" && value.list().Name != "") {
+			return false
+		}
+	}
+	return !isName(s.Args[0].Text)
+}
+
+// areClassic reports whether there are statements, and the classic pen accepts all of them.
+func areClassic(statements []Statement) bool {
+	return len(statements) > 0 && !slices.ContainsFunc(statements, func(s Statement) bool { return !s.isClassic() })
+}

@@ -1,0 +1,174 @@
+package daemon
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"pen/internal/admin/commands"
+	"pen/internal/config"
+	"pen/internal/node/reload"
+	"pen/internal/node/revision"
+	"pen/state"
+)
+
+// A strict finding (config.Finding.Strict) refuses new text, and never stops a site that has stored it.
+// This file says for each way into the state which text is new, and collects the faults that are in force.
+
+// An examinedText is a configuration text with its findings.
+type examinedText struct {
+	plan     *config.Plan
+	findings config.Report
+	sum      [sha256.Size]byte // of its statements, so comments do not count
+}
+
+func examineText(plan *config.Plan, statements []config.Statement) *examinedText {
+	lines := sha256.New()
+	for i := range statements {
+		fmt.Fprintf(lines, "%q %q\n", statements[i].Service, statements[i].Text)
+	}
+	t := &examinedText{plan: plan, findings: config.Checker{}.Examine(plan, statements)}
+	lines.Sum(t.sum[:0])
+	return t
+}
+
+// refusal returns the errors for which the text would be refused as a new one.
+func (t *examinedText) refusal() error { return t.findings.Strict().Err() }
+
+// withheldEdit returns the refusal of a node's file if it would change the stored settings, and else nil.
+func (t *examinedText) withheldEdit(now reload.State) error {
+	refusal := t.refusal()
+	if refusal == nil || usesRevisions(&t.plan.Local, now.View) {
+		return nil
+	}
+	if isEdit, err := now.IsEdit(t.plan); !isEdit && err == nil {
+		return nil
+	}
+	return refusal
+}
+
+// judgeReload refuses a file with faults, unless it is the one in force.
+func (f *fileSettings) judgeReload(text *examinedText, now reload.State) error {
+	if text.sum != f.own.Load().sum {
+		return text.refusal()
+	}
+	return text.withheldEdit(now)
+}
+
+// judgeDraft refuses the changed text of a revision for its faults. last is the current text, or nil.
+func judgeDraft(r revision.Request, text, last *examinedText) error {
+	faults := slices.DeleteFunc(text.findings.Strict(), isAboutOwnFile)
+	switch {
+	case r.Rollback:
+		return nil
+	case r.Replaces() && last != nil:
+		return faults.LenientFor(last.findings).Err()
+	}
+	return faults.Err()
+}
+
+// isAboutOwnFile reports whether a finding among those of a revision is about the node's own file.
+func isAboutOwnFile(f config.Finding) bool { return f.File == "" }
+
+// judgeIncluded refuses an included file for the faults that it adds to the settings now.
+func judgeIncluded(text *examinedText, now *state.View) error {
+	return text.findings.Strict().LenientFor(faultsOfState(now, &text.plan.Local)).Err()
+}
+
+// faultsOfState returns the faults that the settings show without a text.
+func faultsOfState(v *state.View, l *config.Local) config.Report {
+	return config.Checker{}.Examine(&config.Plan{View: v, Local: *l}, nil).Strict()
+}
+
+// revisionText returns the text of the revision of v; nil if there is none.
+func (f *fileSettings) revisionText(v *state.View) (*examinedText, error) {
+	if v.Revision().Number == 0 {
+		return nil, nil
+	}
+	files, err := f.revisions.Open(v)
+	if err != nil {
+		return nil, err
+	}
+	return f.lastRevision.get(v.Revision().ID, func() (*examinedText, error) {
+		statements, err := revision.Statements(files)
+		if err != nil {
+			return nil, err
+		}
+		planner := f.planner(noLookup)
+		planner.Local = *f.local.Load()
+		plan, err := planner.Plan(context.Background(), statements)
+		if err != nil {
+			return nil, err
+		}
+		return examineText(plan, statements), nil
+	})
+}
+
+func noLookup(context.Context, string) (netip.Addr, error) {
+	return netip.Addr{}, errors.ErrUnsupported
+}
+
+// sharedLines returns what the text of the shared settings of v mentions.
+func (f *fileSettings) sharedLines(v *state.View) (*config.Mentioned, error) {
+	text, err := f.revisionText(v)
+	if err != nil {
+		return nil, err
+	}
+	if text == nil {
+		text = f.own.Load()
+	}
+	return text.plan.Mentioned, nil
+}
+
+// faultsKey changes whenever the faults in force may have.
+type faultsKey struct {
+	own, revision *examinedText
+	seed          [sha256.Size]byte
+	lastChange    *state.Change
+}
+
+// faults returns the faults that are in force, and whether the node's file has an edit that they hold back.
+func (f *fileSettings) faults() commands.Faults {
+	now := f.now()
+	key := faultsKey{own: f.own.Load(), seed: now.View.SeedSum()}
+	key.revision, _ = f.revisionText(now.View) // an unreadable revision is a problem of its own
+	if changes := now.View.Changes(); len(changes) > 0 {
+		key.lastChange = &changes[len(changes)-1]
+	}
+	found, _ := f.lastFaults.get(key, func() (found commands.Faults, _ error) {
+		found.Lines = key.own.findings.Strict()
+		if key.revision != nil {
+			found.Lines = append(found.Lines, slices.DeleteFunc(key.revision.findings.Strict(), isAboutOwnFile)...)
+		}
+		for _, f := range faultsOfState(now.View, f.local.Load()) {
+			if !slices.ContainsFunc(found.Lines, func(line config.Finding) bool { return line.What == f.What }) {
+				found.Lines = append(found.Lines, f)
+			}
+		}
+		found.Unmerged = len(now.View.Seed) > 0 && key.own.withheldEdit(now) != nil
+		return found, nil
+	})
+	return found
+}
+
+// A lastResult keeps the result of a computation for its latest key. It is safe for concurrent use.
+type lastResult[K comparable, V any] struct {
+	mu     sync.Mutex
+	key    K                 // guarded by mu
+	result func() (V, error) // guarded by mu
+}
+
+func (l *lastResult[K, V]) get(key K, compute func() (V, error)) (V, error) {
+	l.mu.Lock()
+	if l.result == nil || l.key != key {
+		l.key = key
+		l.result = sync.OnceValues(compute)
+	}
+	result := l.result
+	l.mu.Unlock()
+	return result()
+}

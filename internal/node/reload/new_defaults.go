@@ -1,0 +1,85 @@
+package reload
+
+import (
+	"slices"
+
+	"pen/internal/config"
+	"pen/state"
+)
+
+// ownDefaults is in a seed that has the defaults of this release. The previous release can read it, and
+// drops it when it stores a seed with its own defaults.
+var ownDefaults = state.SetLevel{Level: state.BaseLevel}
+
+// NewDefaults returns the operations that give the settings of an earlier release the defaults of this
+// one, or none if they have them. lines are those of the files. It applies no edit of them.
+func (f State) NewDefaults(lines *config.Mentioned, l *config.Local) ([]state.Op, error) {
+	seed, err := LastFileSettings(f.View)
+	if err != nil || len(f.View.Seed) == 0 || seed.Level() >= ownDefaults.Level {
+		return nil, err
+	}
+	ops := lines.NewDefaults(f.View, seed, l)
+	return withSeed(ops, seed, append(lines.NewDefaults(seed, seed, l), ownDefaults))
+}
+
+// Rise returns the operations that go with a rise to state.NewestLevel: NewDefaults, the end of what only
+// the previous release needs, and the tunnels that a service would otherwise lose.
+func (f State) Rise(lines *config.Mentioned, l *config.Local) ([]state.Op, error) {
+	ops, f, err := f.withNewDefaults(lines, l)
+	if err != nil {
+		return nil, err
+	}
+	seed, err := LastFileSettings(f.View)
+	if err != nil {
+		return nil, err
+	}
+	var inSeed []state.Op
+	for _, e := range lines.EditionSettings(seed) {
+		if !e.IsIn(seed) {
+			continue
+		}
+		inSeed = append(inSeed, e.Remove)
+		if e.IsIn(f.View) {
+			ops = append(ops, e.Remove)
+		}
+	}
+	ops = append(ops, f.View.KeepTunnels()...)
+	if len(inSeed) == 0 {
+		return ops, nil
+	}
+	return withSeed(ops, seed, inSeed)
+}
+
+// withNewDefaults returns NewDefaults, and the state after them.
+func (f State) withNewDefaults(lines *config.Mentioned, l *config.Local) ([]state.Op, State, error) {
+	ops, err := f.NewDefaults(lines, l)
+	if err != nil || len(ops) == 0 {
+		return nil, f, err
+	}
+	f.View, err = f.View.Preview(state.Command{Ops: ops})
+	return ops, f, err
+}
+
+// withSeed returns ops, followed by the operation that applies changes to the seed.
+func withSeed(ops []state.Op, seed *state.View, changes []state.Op) ([]state.Op, error) {
+	next, err := seed.Preview(state.Command{Ops: changes})
+	if err != nil {
+		return nil, err
+	}
+	remember, err := SeedOf(next)
+	return append(slices.Clip(ops), remember), err
+}
+
+// IsEdit reports whether a plan gives other settings than the files did when they were last merged. New
+// defaults, and new addresses of host names, are no edit.
+func (f State) IsEdit(plan *config.Plan) (bool, error) {
+	_, f, err := f.withNewDefaults(plan.Mentioned, &plan.Local)
+	if err != nil {
+		return false, err
+	}
+	seed, want, err := f.versions(plan)
+	if err != nil {
+		return false, err
+	}
+	return len(config.Differences(seed, want)) > 0, nil
+}
