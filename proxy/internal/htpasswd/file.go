@@ -29,7 +29,8 @@ const maxField = 255
 
 // File is the users of one file. It is safe for concurrent use.
 type File struct {
-	users map[string]*user
+	users  map[string]*user
+	locked map[string]bool // the names whose lines admit nobody
 	// decoy is the user against whose hash the password of an unknown name is checked, so that timing
 	// does not reveal which users exist. It is nil if there are no users.
 	decoy *user
@@ -40,9 +41,10 @@ type user struct {
 	remembered atomic.Pointer[digest] // the digest of the password that was last correct
 }
 
-// Parse reads lines of NAME:HASH. A file without any is valid, and admits nobody.
+// Parse reads lines of NAME:HASH. A file without any is valid, and admits nobody. A HASH that begins
+// with ! or * locks its user, as in /etc/shadow: the name then counts as unknown.
 func Parse(text []byte) (*File, error) {
-	f, number := &File{users: map[string]*user{}}, 0
+	f, number := &File{users: map[string]*user{}, locked: map[string]bool{}}, 0
 	lines := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(plaintext.OfJoined(text))
 	for line := range strings.Lines(lines) {
 		number++
@@ -74,8 +76,11 @@ func (f *File) add(line string) error {
 	switch {
 	case !found || name == "" || len(name) > maxField || strings.ContainsFunc(name, unicode.IsControl):
 		return errors.New("expected NAME:HASH, as htpasswd writes it")
-	case f.users[name] != nil:
+	case f.users[name] != nil, f.locked[name]:
 		return errors.New("an earlier line has the same user: remove one")
+	case strings.HasPrefix(hash, "!"), strings.HasPrefix(hash, "*"):
+		f.locked[name] = true
+		return nil
 	case !usableHash().MatchString(hash):
 		return errors.New("the hash is damaged, too weak or too slow: set the password again with htpasswd -B, and a cost of at most 14")
 	}

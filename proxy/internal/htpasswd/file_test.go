@@ -71,6 +71,24 @@ func TestBadLinesAreNamedButNotQuoted(t *testing.T) {
 	}
 }
 
+func TestALockedUserLocksOutNobodyElse(t *testing.T) {
+	old := parsed(t, sample)
+	hash, q := old.users["m"].hash, NewQueue(make(Workers, 1))
+	old.verify(basic("m", password))
+	for _, lock := range []string{"!" + hash, "*" + hash, "!", "*"} {
+		f := parsed(t, "other:"+hash+"\nm:"+lock)
+		f.Inherit(old)
+		for name, want := range map[string]string{"m": "", "other": "other"} {
+			if got, err := q.Check(t.Context(), f, netip.Addr{}, basic(name, password)); got != want || err != nil {
+				t.Errorf("%s beside m:%.2s: got %q, %v, want %q", name, lock, got, err, want)
+			}
+		}
+		if _, err := Parse([]byte("m:" + lock + "\nm:" + hash)); err == nil {
+			t.Errorf("a second line has unlocked m:%.2s", lock)
+		}
+	}
+}
+
 func TestMemoryEndsWithTheUsersLine(t *testing.T) {
 	old := parsed(t, strings.ReplaceAll(sample, "\n", "\r"))
 	hash := old.users["m"].hash
