@@ -155,10 +155,10 @@ func (*unreadableFile) Is(target error) bool { return target == errNoCertificate
 // setClientCAs sets the CAs for verifying clients. If none of them is trusted for client
 // authentication, every client certificate is rejected.
 func (b *bundle) setClientCAs(authorities []caCert) {
+	b.authorities = x509.NewCertPool() // package tls would take nil for the system's CAs
 	if len(authorities) == 0 {
 		return
 	}
-	b.authorities = x509.NewCertPool()
 	h := sha256.New()
 	for _, a := range authorities {
 		if !a.trust.allows(clientAuth) {

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"crypto/x509"
 	"encoding/asn1"
 	"encoding/pem"
 	"testing"
@@ -47,13 +48,18 @@ func TestAuthoritiesInOpenSSLsForm(t *testing.T) {
 	}
 }
 
-// An authority that is none for clients leaves nobody in, rather than those whom the
-// system trusts.
-func TestAuthoritiesThatAreNoneForClients(t *testing.T) {
-	var c bundle
-	c.setClientCAs([]caCert{{Certificate: certtest.NewAuthority(t, "root", nil).X509, trust: trustSettings{Reject: []asn1.ObjectIdentifier{clientAuth}}}})
-	if c.authorities == nil || len(c.authorities.Subjects()) != 0 { //nolint:staticcheck // the pool is not the system's
-		t.Error("want a pool without anybody")
+// Package tls would verify clients against the system's CAs if there were no pool.
+func TestWithoutAnAuthorityForClientsNobodyIsAdmitted(t *testing.T) {
+	rejected := caCert{
+		Certificate: certtest.NewAuthority(t, "root", nil).X509,
+		trust:       trustSettings{Reject: []asn1.ObjectIdentifier{clientAuth}},
+	}
+	for _, authorities := range [][]caCert{nil, {rejected}} {
+		var b bundle
+		b.setClientCAs(authorities)
+		if !b.authorities.Equal(x509.NewCertPool()) {
+			t.Errorf("with %d authorities: want an empty pool", len(authorities))
+		}
 	}
 }
 
