@@ -113,6 +113,7 @@ const (
 	Misnamed                       // the header that client_from names is malformed
 	RequestRate                    // the client exceeded request_rate, or the rate of a path line
 	PathDenied                     // a path line refused the request, or non-HTTP data would bypass path or auth
+	TunnelRefused                  // a CONNECT request is for a service without http_connect
 	Unauthorized                   // auth has refused the request
 	AuthFailed                     // the auth check could not reach a verdict
 	Revoked                        // ssl_crl_file revokes the client's certificate
@@ -200,6 +201,7 @@ var causeNames = [causes]string{
 	Misnamed:          "client_from",
 	RequestRate:       "request_rate",
 	PathDenied:        "path",
+	TunnelRefused:     "http_connect",
 	Unauthorized:      "auth",
 	AuthFailed:        "auth_unavailable",
 }

@@ -99,8 +99,8 @@ func TestALPN(t *testing.T) {
 
 func TestHTTP2HasTheRulesOfHTTP1(t *testing.T) {
 	b := newSafeWeb(t, mirrors(t)...).browser()
-	b.gets("localhost/a%2fb/../c?x;y=%zz", "200 GET /a%2fb/../c?x;y=%zz HTTP/1.1\r\nHost: localhost\r\nForwarded: for=x\r\nCookie: a=1; b=2\r\n"+
-		"X-Forwarded-Proto: https\r\nX-Forwarded-For: 127.0.0.1\r\n\r\n",
+	b.gets("localhost/a%2fb/../c?x;y=%zz", "200 GET /a%2fb/../c?x;y=%zz HTTP/1.1\r\nHost: localhost\r\nCookie: a=1; b=2\r\n"+
+		"X-Forwarded-Proto: https\r\nX-Forwarded-For: 127.0.0.1\r\nX-Real-IP: 127.0.0.1\r\n\r\n",
 		"User-Agent", "", "Cookie", "a=1; b=2", "Forwarded", "for=x", "X-Forwarded-For", "10.6.6.6", "X_Forwarded_For", "10.6.6.6")
 	b.gets("localhost/", "400 ", "Transfer_Encoding", "chunked")
 	b.gets("localhost/", "431 ", "Cookie", strings.Repeat("x", 100<<10))

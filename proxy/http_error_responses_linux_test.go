@@ -45,13 +45,13 @@ func TestRedirectLeavesOutChallengesAndRoutes(t *testing.T) {
 	})
 }
 
-func TestErrorPageInsteadOfAClose(t *testing.T) {
+func TestErrorPageInsteadOfTheText(t *testing.T) {
 	alsoOverTLS(t, func(t *testing.T) []string { return []string{refusing(t)} }, func(t *testing.T, s *testProxy) {
 		page := strings.Repeat("<p>back soon</p>", maxErrorPage/16)
 		file := certtest.WriteFile(t, t.TempDir(), "503.html", []byte(page))
 		s.set(state.OptErrorPage, state.Text(file))
-		if head, _ := s.lastAnswer(requestFor("x/")); head != "" {
-			t.Errorf("a page that this node's own file has not named: %q, want a close", head)
+		if _, body := s.lastAnswer(requestFor("x/")); body != serversAway.Body {
+			t.Errorf("a page that this node's own file has not named: %.40q, want %q", body, serversAway.Body)
 		}
 		s.setLocal(Local{PublicFiles: []string{file}})
 		if head, body := s.lastAnswer(requestFor("x/")); !strings.HasPrefix(head, "HTTP/1.1 503 ") || !strings.Contains(head, "text/html") || body != page {

@@ -13,28 +13,20 @@ import (
 	"pen/state"
 )
 
-// httpErrorScenarios are the rows of httpScenarios for http_errors.
+// httpErrorScenarios are the rows of httpScenarios for servers that fail.
 var httpErrorScenarios = []httpScenario{
-	{name: "with http_errors, a crash gives 502 and the request runs once", run: func(s *httpRig) {
-		s.set(state.OptHTTPErrors, state.Bool(true))
+	{name: "a crash gives 502 and the request runs once", run: func(s *httpRig) {
 		s.want(fmt.Sprintf("%.3s", s.do("POST", "/crash", strings.NewReader("order"))), "502")
 		s.want(fmt.Sprint(s.sites[0].crashes.Load()+s.sites[1].crashes.Load()), "1")
 		s.want(fmt.Sprint(s.Stats("").HTTP.OwnResponses[502]), "1")
 	}},
-	{name: "a listener's http_errors covers the targets of its routes", run: func(s *httpRig) {
-		s.set(state.OptHTTPErrors, state.Bool(true))
+	{name: "a crash behind a route gives 502", run: func(s *httpRig) {
 		s.route("*/crash", "api", s.newSite("api").address)
 		s.want(fmt.Sprintf("%.3s", s.do("GET", "/crash/reset", nil)), "502")
 		s.want(fmt.Sprint(s.Stats("api").HTTP.OwnResponses[502]), "1")
 	}},
-	{name: "a route's target has http_errors for itself", run: func(s *httpRig) {
-		s.route("*/crash", "api", s.newSite("api").address)
-		s.apply(setIn("api", state.OptHTTPErrors, state.Bool(true)))
-		s.want(fmt.Sprintf("%.3s", s.do("GET", "/crash", nil)), "502")
-	}},
-	{name: "with http_errors, a new client gets 503 while all servers are down", run: func(s *httpRig) {
+	{name: "a new client gets 503 while all servers are down", run: func(s *httpRig) {
 		s.refuseAtAccept()
-		s.set(state.OptHTTPErrors, state.Bool(true))
 		s.wantAnew("/", "503")
 	}},
 }
@@ -87,7 +79,6 @@ func TestWhichClosesOfAServerBecome502(t *testing.T) {
 		badGateway = "HTTP/1.1 502 "
 	)
 	var (
-		httpErrors = setIn("", state.OptHTTPErrors, state.Bool(true))
 		reuse      = setIn("", state.OptHTTPReuse, state.Bool(true))
 		holdsHeads = setIn("", state.OptResponseTimeout, state.Int(60_000))
 	)
@@ -96,18 +87,19 @@ func TestWhichClosesOfAServerBecome502(t *testing.T) {
 		request  string
 		want     string // what the client gets before the end, or before the reason of a 502
 	}{
-		"no response":             {[]state.Op{httpErrors}, get + crash, badGateway},
-		"without the setting":     {nil, get + crash, ""},
-		"during an upload":        {[]state.Op{httpErrors}, "PUT / HTTP/1.1\r\nContent-Length: 900000\r\n" + crash + "half", badGateway},
-		"within a chunk's size":   {[]state.Op{httpErrors}, "PUT / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n" + crash + "1", badGateway},
-		"an interim response":     {[]state.Op{httpErrors}, get + "X-Reply: HTTP/1.1 103 Hints||\r\n\r\n", "HTTP/1.1 103 Hints||" + badGateway},
-		"half a head, held back":  {[]state.Op{httpErrors, holdsHeads}, get + "X-Reply: HTTP/1.1 200 OK|\r\n\r\n", badGateway},
-		"half a head, passed on":  {[]state.Op{httpErrors}, get + "X-Reply: HTTP/1.1 200 OK|\r\n\r\n", "HTTP/1.1 200 OK|"},
-		"a cut body":              {[]state.Op{httpErrors}, get + "X-Reply: HTTP/1.1 200 OK|Content-Length: 9||ab\r\n\r\n", "HTTP/1.1 200 OK|Content-Length: 9||ab"},
-		"a whole response":        {[]state.Op{httpErrors}, get + "X-Reply: HTTP/1.1 204 OK||\r\n\r\n", "HTTP/1.1 204 OK||"},
-		"not HTTP":                {[]state.Op{httpErrors}, get + "X-Reply: ICY 200 OK||\r\n\r\n", "ICY 200 OK||"},
-		"pipelined":               {[]state.Op{httpErrors}, get + crash + get + "\r\n", ""},
-		"pipelined and held back": {[]state.Op{httpErrors, reuse}, get + crash + get + "\r\n", ""},
+		"no response":                           {nil, get + crash, badGateway},
+		"during an upload":                      {nil, "PUT / HTTP/1.1\r\nContent-Length: 900000\r\n" + crash + "half", badGateway},
+		"within a chunk's size":                 {nil, "PUT / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n" + crash + "1", badGateway},
+		"an interim response":                   {nil, get + "X-Reply: HTTP/1.1 103 Hints||\r\n\r\n", "HTTP/1.1 103 Hints||" + badGateway},
+		"half a head, edited":                   {[]state.Op{holdsHeads}, get + "X-Reply: HTTP/1.1 200 OK|\r\n\r\n", badGateway},
+		"half a head":                           {nil, get + "X-Reply: HTTP/1.1 200 OK|\r\n\r\n", badGateway},
+		"half a head after an interim response": {nil, get + "X-Reply: HTTP/1.1 100 Go||HTTP/1.1 200 OK|\r\n\r\n", "HTTP/1.1 100 Go||" + badGateway},
+		"half a head, pipelined":                {nil, get + "X-Reply: HTTP/1.1 200 OK|\r\n\r\n" + get + "\r\n", ""},
+		"a cut body":                            {nil, get + "X-Reply: HTTP/1.1 200 OK|Content-Length: 9||ab\r\n\r\n", "HTTP/1.1 200 OK|Content-Length: 9||ab"},
+		"a whole response":                      {nil, get + "X-Reply: HTTP/1.1 204 OK||\r\n\r\n", "HTTP/1.1 204 OK||"},
+		"not HTTP":                              {nil, get + "X-Reply: ICY 200 OK||\r\n\r\n", "ICY 200 OK||"},
+		"pipelined":                             {nil, get + crash + get + "\r\n", ""},
+		"pipelined and held back":               {[]state.Op{reuse}, get + crash + get + "\r\n", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newCrashingWeb(t)
@@ -121,18 +113,19 @@ func TestWhichClosesOfAServerBecome502(t *testing.T) {
 	}
 }
 
-// The close may have crossed the request, so the client must be free to repeat it.
-func TestTheCloseOfAKeptConnectionIsPassedOn(t *testing.T) {
-	for _, reuse := range []bool{false, true} {
-		s := newCrashingWeb(t)
-		s.set(state.OptHTTPErrors, state.Bool(true))
-		s.set(state.OptHTTPReuse, state.Bool(reuse))
-		client := s.dial()
-		ask(t, client, bufio.NewReader(client), requestFor("a/"))
-		eventually(t, "an idle server connection", func() bool { return !reuse || s.Stats("").HTTP.IdleConns == 1 })
-		io.WriteString(client, "POST / HTTP/1.1\r\nX-Reply:\r\n\r\n")
-		if got := receivedUntilEnd(client); got != "" {
-			t.Errorf("http_reuse %t: got %q, want a close", reuse, got)
+// A close without a byte may have crossed the request, so the client must be free to repeat it.
+func TestTheCloseOfAKeptConnectionIsPassedOnUnlessAHeadHasBegun(t *testing.T) {
+	for reply, want := range map[string]string{"": "", "HTTP/1.1 200 OK|A: b|": "HTTP/1.1 502"} {
+		for _, reuse := range []bool{false, true} {
+			s := newCrashingWeb(t)
+			s.set(state.OptHTTPReuse, state.Bool(reuse))
+			client := s.dial()
+			ask(t, client, bufio.NewReader(client), requestFor("a/"))
+			eventually(t, "an idle server connection", func() bool { return !reuse || s.Stats("").HTTP.IdleConns == 1 })
+			io.WriteString(client, "POST / HTTP/1.1\r\nX-Reply: "+reply+"\r\n\r\n")
+			if got := fmt.Sprintf("%.12s", receivedUntilEnd(client)); got != want {
+				t.Errorf("after %q, http_reuse %t: got %q, want %q", reply, reuse, got, want)
+			}
 		}
 	}
 }
@@ -140,7 +133,6 @@ func TestTheCloseOfAKeptConnectionIsPassedOn(t *testing.T) {
 // The empty line is held back like a pipelined request, and is consumed only after the close.
 func TestACloseThatWasPassedOnIsNotCountedAs502(t *testing.T) {
 	s := newCrashingWeb(t)
-	s.set(state.OptHTTPErrors, state.Bool(true))
 	s.set(state.OptHTTPReuse, state.Bool(true))
 	client := s.dial()
 	io.WriteString(client, "POST / HTTP/1.1\r\nContent-Length: 2\r\nX-Reply:\r\n\r\nab\r\n")
@@ -154,7 +146,6 @@ func TestACloseThatWasPassedOnIsNotCountedAs502(t *testing.T) {
 
 func TestAServerThatClosesAfterItsClientCausesNo502(t *testing.T) {
 	s := newCrashingWeb(t)
-	s.set(state.OptHTTPErrors, state.Bool(true))
 	client := s.dial()
 	io.WriteString(client, "GET / HTTP/1.1\r\nX-Await-EOF: 1\r\nX-Reply:\r\n\r\n")
 	client.CloseWrite()
@@ -163,7 +154,7 @@ func TestAServerThatClosesAfterItsClientCausesNo502(t *testing.T) {
 	}
 }
 
-func TestAPageFor502IsShownWithoutHTTPErrors(t *testing.T) {
+func TestAPageFor502IsShown(t *testing.T) {
 	s := newCrashingWeb(t)
 	file := certtest.WriteFile(t, t.TempDir(), "502.html", []byte("sorry"))
 	s.setLocal(Local{PublicFiles: []string{file}})
@@ -173,22 +164,19 @@ func TestAPageFor502IsShownWithoutHTTPErrors(t *testing.T) {
 	}
 }
 
-func TestHTTPErrorsAnswersOnlyAdmittedClientsWith503(t *testing.T) {
+func TestOnlyAdmittedClientsGet503(t *testing.T) {
 	denied := []state.Op{denyLoopback, setIn("", state.OptClientACL, state.Int(1))}
 	for name, c := range map[string]struct {
-		errors bool
 		denies bool
 		abuse  bool
 		want   string
 	}{
-		"with the setting":                {errors: true, want: "HTTP/1.1 503"},
-		"without it":                      {},
-		"denied":                          {errors: true, denies: true},
-		"denied, and no abuse server yet": {errors: true, denies: true, abuse: true},
+		"admitted":                        {want: "HTTP/1.1 503"},
+		"denied":                          {denies: true},
+		"denied, and no abuse server yet": {denies: true, abuse: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newWeb(t, Options{}, refusing(t))
-			s.apply(state.SetLevel{Level: state.NewestLevel}, setIn("", state.OptHTTPErrors, state.Bool(c.errors)))
 			if c.denies {
 				s.apply(denied...)
 			}

@@ -48,7 +48,7 @@ func TestTLSInALoopGivesASlowReaderAllAndThenNotice(t *testing.T) {
 func TestTLSInALoopThatEndsWithinARecordIsAReset(t *testing.T) {
 	ended := make(chan error, 1)
 	s := newSafeWeb(t, startServer(t, loopback, func(c duplex) {
-		io.WriteString(c, "H")
+		io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\n")
 		_, err := io.ReadAll(c)
 		ended <- err
 	}))

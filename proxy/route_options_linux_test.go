@@ -92,6 +92,7 @@ func statusThrough(t *testing.T, route state.SetRoute, line string) string {
 	s.set(state.OptHTTP, state.Bool(true))
 	s.start()
 	s.route("*", "app", server)
+	s.declareProxies("app")
 	route.To = "app"
 	s.apply(route)
 	c := s.dial()
@@ -104,23 +105,37 @@ func statusThrough(t *testing.T, route state.SetRoute, line string) string {
 	return string(status[len("HTTP/1.1 "):])
 }
 
-func TestACertificateForOneNameReachesOnlyThatNamesRoute(t *testing.T) {
-	s := newKeptRig(t, false)
-	s.verifyClients()
-	s.apply(s.service("b", "", "B")...)
-	s.apply(setIn("a", state.OptTLSSNIPath, state.Text(t.TempDir())),
-		state.SetRoute{Service: "a", Pattern: "a.test", To: "b", Strip: true, Prefix: "/a"},
-		state.SetRoute{Service: "a", Pattern: "alias.test", To: "b", Strip: true, Prefix: "/a"},
-		state.SetRoute{Service: "a", Pattern: "other.test", To: "b", Strip: true, Prefix: "/other"})
-	for host, want := range map[string]int{"a.test": 200, "alias.test": 200, "other.test": 421, "unrouted.test": 421} {
+func TestACertificateForOneNameReachesOnlyThatName(t *testing.T) {
+	for _, c := range []struct {
+		isBound bool
+		routed  []string
+		host    string
+		want    int
+	}{
+		{true, nil, "a.test", 200},
+		{true, nil, "A.test.:8443", 200},
+		{true, nil, "other.test", 421},
+		{true, []string{"a.test", "other.test"}, "a.test", 200},
+		{true, []string{"a.test", "other.test"}, "other.test", 421},
+		{false, nil, "other.test", 200},
+	} {
+		s := newKeptRig(t, false)
+		s.verifyClients()
+		s.apply(s.service("b", "", "B")...)
+		if c.isBound {
+			s.apply(setIn("a", state.OptTLSSNIPath, state.Text(t.TempDir())))
+		}
+		for _, name := range c.routed {
+			s.apply(state.SetRoute{Service: "a", Pattern: name, To: "b"})
+		}
 		client := s.newClient(false).transport
-		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+host, nil)
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.host, nil)
 		r, err := client.RoundTrip(request)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r.Body.Close(); r.StatusCode != want {
-			t.Errorf("%s: got status %d, want %d", host, r.StatusCode, want)
+		if r.Body.Close(); r.StatusCode != c.want {
+			t.Errorf("%+v: got status %d", c, r.StatusCode)
 		}
 		client.CloseIdleConnections()
 	}

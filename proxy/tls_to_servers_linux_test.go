@@ -121,8 +121,12 @@ func TestAlertAfterTheHandshakeIsLogged(t *testing.T) {
 			if err := s.stop(); err != nil {
 				t.Fatal(err)
 			}
-			if got := strings.Count(log.String(), "requires a client certificate"); got != 1 {
-				t.Errorf("%d lines name the cause, want 1:\n%s", got, &log)
+			want := 1
+			if parses {
+				want++ // the line about status 502
+			}
+			if got := strings.Count(log.String(), "requires a client certificate"); got != want {
+				t.Errorf("%d lines name the cause, want %d:\n%s", got, want, &log)
 			}
 		})
 	}

@@ -71,6 +71,7 @@ func TestATunnelStaysWithTheServerOfItsConnection(t *testing.T) {
 		"maint":     {func(s *testProxy) { s.apply(setState("", state.Maint)) }, "A B B", "A B B"},
 		"route": {func(s *testProxy) {
 			s.route("*", "other", serverC, serverA)
+			s.declareProxies("other")
 			s.apply(setState("other", state.Drain))
 		}, "A C C", "A C C"},
 		"client_acl": {func(s *testProxy) {
@@ -84,6 +85,7 @@ func TestATunnelStaysWithTheServerOfItsConnection(t *testing.T) {
 				s := newWeb(t, Options{Loops: 1}, serverB, serverA)
 				s.set(state.OptRoundRobin, state.Bool(true))
 				s.textIn("", state.OptCookie, cookie)
+				s.declareProxies("")
 				client := s.dialChallenged(t)
 				io.WriteString(client.out, requestFor("a/pause")+connectRequest)
 				steps <- struct{}{}

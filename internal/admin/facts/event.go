@@ -72,6 +72,7 @@ var refusalTexts = map[string]string{
 	"http_control":    "it sent binary data in place of HTTP, as TLS to a plain port does",
 	"http_version":    "it speaks neither HTTP/1.0 nor HTTP/1.1",
 	"http_large":      "the head of its request is too large",
+	"http_connect":    "it sent CONNECT, and the service has no http_connect",
 	"http_body_max":   "the body of its request is too large",
 	"http_timeout":    "its request took too long",
 	"http_crowded":    "too many clients have yet to send their request",

@@ -80,6 +80,22 @@ func (l *Lists) Permits(which state.List, client netip.Addr) bool {
 	return l.numbered[n].permits(client, l.geoip)
 }
 
+// DeniesUnlisted reports whether a list denies the IPv4 or the IPv6 clients that it does not name: by its
+// default, or by an entry for all addresses.
+func (l *Lists) DeniesUnlisted(which state.List) bool {
+	at := l.list(which)
+	if at == nil {
+		return !l.Permits(which, state.Nobody)
+	}
+	denies := func(zero netip.Addr) bool {
+		if all, found := at.tree.Get(netip.PrefixFrom(zero, 0)); found {
+			return !all.permit
+		}
+		return !at.defaultPermit
+	}
+	return denies(netip.IPv4Unspecified()) || denies(netip.IPv6Unspecified())
+}
+
 // HasPermitEntry reports whether the first entry of the list that matches addr is a permit entry. The
 // list's default does not count.
 func (l *Lists) HasPermitEntry(which state.List, addr netip.Addr) bool {

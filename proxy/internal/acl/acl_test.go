@@ -153,6 +153,28 @@ func TestOnlyAPermitEntryGivesTrust(t *testing.T) {
 }
 
 // Open connections are judged again only after a change of the entries.
+func TestWhichListsDenyUnlistedClients(t *testing.T) {
+	office, blocked := entryFor(true, "10.0.2.0/24"), entryFor(false, "240.0.0.0/4")
+	for name, c := range map[string]struct {
+		entries []state.ACLEntry
+		want    bool
+	}{
+		"empty":              {nil, false},
+		"block list":         {[]state.ACLEntry{blocked}, false},
+		"opened by entries":  {[]state.ACLEntry{office, blocked, entryFor(true, "0.0.0.0/0"), entryFor(true, "::/0")}, false},
+		"allow list":         {[]state.ACLEntry{blocked, office}, true},
+		"closed by an entry": {[]state.ACLEntry{office, entryFor(false, "0.0.0.0/0")}, true},
+	} {
+		var ops []state.Op
+		for _, e := range c.entries {
+			ops = append(ops, state.AppendACL{List: 1, Entry: e})
+		}
+		if got := listsAfter(t, state.New(), nil, ops...).DeniesUnlisted(state.Numbered(1)); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 func TestEveryChangeOfAListIsNoticed(t *testing.T) {
 	m, entry := state.New(), entryFor(false, "10.0.0.0/8")
 	lists := listsAfter(t, m, nil)

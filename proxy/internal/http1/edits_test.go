@@ -29,6 +29,8 @@ type sameEdits Edits
 
 func (sameEdits) Identify(netip.Addr, []byte) (netip.Addr, bool) { return netip.Addr{}, false }
 
+func (sameEdits) ClientHeader() string { return "" }
+
 func (r sameEdits) Route([]byte) (Edits, bool) { return Edits(r), true }
 
 func (sameEdits) AdmitsBody(int64) bool { return true }
@@ -53,17 +55,21 @@ func crlfs(text string) string { return strings.ReplaceAll(text, "|", "\r\n") }
 
 func TestRequestsAreEdited(t *testing.T) {
 	realIP, get := rulesOf("request set X-Real-IP $client"), "GET / HTTP/1.1|"
+	oursXFFLines := strings.ReplaceAll(oursXFF, "\r\n", "|")
 	for name, c := range map[string]struct {
 		edits      Edits
 		sent, want string // + stands for X-Forwarded-*
 	}{
-		"set replaces every spelling": {Edits{Entry: realIP}, get + "x-real-ip: 1|A: b|X_Real.IP: 2||", get + "A: b|+X-Real-IP: 192.0.2.7||"},
+		"set replaces every spelling": {Edits{Entry: rulesOf("request set X-A $client")}, get + "x-a: 1|A: b|X.A: 2||", get + "A: b|+X-A: 192.0.2.7||"},
+		"a rule repeats pen's field":  {Edits{Entry: realIP}, get + "X-Real-IP: 1||", get + "+|"},
+		"a rule outranks pen's field": {Edits{Entry: rulesOf("request set X-Real-IP own")}, get + "|", get + oursXFFLines + "X-Real-IP: own||"},
+		"pen's field is not reserved": {Edits{Entry: NewRules(nil, "X-Real-IP", "A")}, get + "X-Real-IP: 1|A: b||", get + "+|"},
 		"add keeps":                   {Edits{Entry: rulesOf("request add Via pen")}, get + "Via: a||", get + "Via: a|+Via: pen||"},
 		"the routed service is last": {
 			Edits{Entry: rulesOf("request set A 1", "request set B 1", "request set C 1"), Routed: rulesOf("request set a 2", "request add B 2", "request remove C")},
 			get + "|", get + "+B: 1|a: 2|B: 2||",
 		},
-		"X-Forwarded-* too": {Edits{Entry: rulesOf("request remove X-Forwarded-For", "request set X-Forwarded-Proto https")}, get + "|", get + "X-Forwarded-Proto: https||"},
+		"X-Forwarded-* too": {Edits{Entry: rulesOf("request remove X-Forwarded-For", "request set X-Forwarded-Proto https")}, get + "|", get + "X-Real-IP: 192.0.2.7|X-Forwarded-Proto: https||"},
 		"variables": {
 			Edits{Entry: rulesOf("request set A $scheme://$host:$port/$$1 $client_cert_subject"), Port: 8080, Subject: "CN=é\r\nB: 1"},
 			get + "Host: [::1]:9||", get + "Host: [::1]:9|+A: http://[::1]:8080/$1 CN=\\C3\\A9\\0D\\0AB: 1||",
@@ -78,8 +84,8 @@ func TestRequestsAreEdited(t *testing.T) {
 		"strip leaves a slash":              {Edits{Strip: 4}, "GET /app?x HTTP/1.1||GET /app HTTP/1.1||", "GET /?x HTTP/1.1|+|GET / HTTP/1.1|+|"},
 		"strip in an absolute target":       {Edits{Strip: 4}, "GET http://app/app/x HTTP/1.1||", "GET http://app/x HTTP/1.1|+|"},
 		"no path":                           {Edits{Entry: rulesOf("request remove A")}, "OPTIONS * HTTP/1.1||", "OPTIONS * HTTP/1.1|+|"},
-		"Connection names the field":        {Edits{Entry: realIP}, get + "Connection: close, x-real-ip||", "http_connection"},
-		"the field is in the trailer":       {Edits{Entry: realIP}, get + "Transfer-Encoding: chunked||0|X_Real_IP: 1||", "http_trailer"},
+		"Connection names the field":        {Edits{Entry: rulesOf("request set A-B 1")}, get + "Connection: close, a-b||", "http_connection"},
+		"the field is in the trailer":       {Edits{Entry: rulesOf("request set A-B 1")}, get + "Transfer-Encoding: chunked||0|A_B: 1||", "http_trailer"},
 	} {
 		for _, size := range []int{1, 7, 1000} {
 			d := editing(c.edits, size)
@@ -111,6 +117,7 @@ var editedResponses = map[string]struct{ cookie, sent, want string }{
 	"until close": {"", "HTTP/1.0 200 |Site: b||HTTP/1.1 200 ||", "HTTP/1.0 200 |Site: a||HTTP/1.1 200 ||"},
 	"lenient":     {"", "|HTTP/1.1 204 \nServer : x\n y\nA: b\n c\n\n", "|HTTP/1.1 204 \nA: b\n c\nSite: a|\n"},
 	"not HTTP":    {"c=1", "hello\nServer: x\n\n", "hello\nServer: x\n\n"},
+	"no line":     {"", "hello", "hello"},
 	"half a head": {"", "HTTP/1.1 200 OK|A: b|", ""},
 	"interim":     {"c=1", "HTTP/1.1 100 ||HTTP/1.1 204 ||", "HTTP/1.1 100 ||HTTP/1.1 204 |Site: a|Set-Cookie: c=1|Cache-Control: private||"},
 	"upgrade":     {"c=1", "HTTP/1.1 101 ||Server: x||", "HTTP/1.1 101 |Site: a|Set-Cookie: c=1|Cache-Control: private||Server: x||"},
@@ -121,6 +128,32 @@ var editedResponses = map[string]struct{ cookie, sent, want string }{
 }
 
 const upgradeAtA = getLine + "Host: a\r\nUpgrade: websocket\r\n\r\n"
+
+func TestAnIncompleteHeadIsHeld(t *testing.T) {
+	const whole = "HTTP/1.1 100 ||HTTP/1.1 200 |Content-Length: 3||a|HTTP/1.1 204 \nA: b\n\n"
+	const begun, rest = "HTTP/1.1 200 OK|A: b|", "Content-Length: 0||"
+	for size := range len(crlfs(whole + begun)) {
+		d := newDriver(1000, false)
+		d.client(strings.Repeat(getLine+"\r\n", 3))
+		pass := func(text string) (got string) {
+			for piece := range slices.Chunk([]byte(crlfs(text)), size+1) {
+				if d.EditsResponse() {
+					got += string(d.EditResponses(new([]byte), piece, ""))
+				} else {
+					got += string(d.PassResponses(piece))
+				}
+				clear(piece)
+			}
+			return got
+		}
+		if got, want := pass(whole+begun), crlfs(whole); got != want || !d.HoldsLastHead() {
+			t.Fatalf("in pieces of %d: got %q, want %q and a held head", size+1, got, want)
+		}
+		if got, want := pass(rest), crlfs(begun+rest); got != want || d.HoldsLastHead() || !d.ServerIdle() {
+			t.Fatalf("in pieces of %d: got %q, want %q and an idle server", size+1, got, want)
+		}
+	}
+}
 
 func TestResponsesAreEdited(t *testing.T) {
 	for name, c := range editedResponses {

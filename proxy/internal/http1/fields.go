@@ -8,6 +8,7 @@ import (
 const (
 	forwardedFor     = "X-Forwarded-For"
 	forwardedProto   = "X-Forwarded-Proto"
+	realIP           = "X-Real-IP"
 	contentLength    = "Content-Length"
 	transferEncoding = "Transfer-Encoding"
 )
@@ -34,6 +35,7 @@ const (
 	expectField
 	forField
 	protoField
+	claimField // Forwarded, X-Real-IP or any other X-Forwarded-*, in any spelling that CGI maps to these
 	forVariant // this and the following kinds are other spellings of a field that CGI maps to the same name
 	protoVariant
 	lengthVariant
@@ -79,20 +81,31 @@ var kindsByLength = func() (all [20][]named) {
 
 // kindOf classifies a field by its name.
 func kindOf(name []byte) kind {
-	if len(name) >= len(kindsByLength) || kindsByLength[len(name)] == nil {
-		return otherField
-	}
-	for _, k := range kindsByLength[len(name)] {
-		if string(name) == k.name || equalFold(name, k.name) { // the usual spelling is quicker to compare
-			return k.kind
+	if len(name) < len(kindsByLength) && kindsByLength[len(name)] != nil {
+		for _, k := range kindsByLength[len(name)] {
+			if string(name) == k.name || equalFold(name, k.name) { // the usual spelling is quicker to compare
+				return k.kind
+			}
+		}
+		for i := range variants {
+			if t := &variants[i]; sameCGIName(name, t.name) {
+				return t.kind
+			}
 		}
 	}
-	for i := range variants {
-		if t := &variants[i]; sameCGIName(name, t.name) {
-			return t.kind
-		}
+	if isClaim(name) {
+		return claimField
 	}
 	return otherField
+}
+
+// isClaim reports whether proxies describe their client's request in the field with that name.
+func isClaim(name []byte) bool {
+	const family = "X-Forwarded-"
+	if len(name) < len(family) {
+		return sameCGIName(name, realIP) || equalFold(name, "Forwarded")
+	}
+	return lower(name[0]) == 'x' && sameCGIName(name[:len(family)], family)
 }
 
 // sameCGIName reports whether both names give the same CGI environment variable, in which every

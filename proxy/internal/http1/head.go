@@ -111,6 +111,7 @@ func (h *Rewriter) rewrite(out, head []byte) ([]byte, Request, Fault) {
 		return out, r, fault
 	}
 	out = append(append(out, line...), crlf...)
+	begin := len(out)
 	var seen seenFields
 	for fields := rest; ; {
 		line, fields = cutScannedLine(fields)
@@ -132,9 +133,11 @@ func (h *Rewriter) rewrite(out, head []byte) ([]byte, Request, Fault) {
 		return out, r, fault
 	}
 	if h.Router != nil {
-		h.identify(rest)
+		trusted := h.identify(rest)
+		out = h.dropForgedClients(out, begin, trusted, &seen)
 	}
-	return append(h.appendForwarded(out, rest, &seen), crlf...), r, FaultNone
+	out = h.appendForwarded(out, rest, &seen)
+	return append(h.appendRealIP(out), crlf...), r, FaultNone
 }
 
 // cutScannedLine cuts off a line and its CRLF. In a head that headScan has accepted, each CR begins a

@@ -28,6 +28,19 @@ func isValidAuthority(b []byte) bool {
 		len(bytes.TrimLeft(port, "0123456789")) == 0
 }
 
+// IsFor reports whether every server reads the request as one for the server name of a TLS handshake.
+// If that name is empty, the request must be for an address, or name no host.
+func (t *Target) IsFor(name []byte) bool {
+	if !t.HasClearHost() {
+		return false
+	}
+	if len(name) == 0 {
+		return len(t.Host) == 0 || parseEntry(t.Host).IsValid()
+	}
+	// The name is not normalized: a spelling that selects no CAs of its own must not pass for one that does.
+	return equalFold(bytes.TrimSuffix(t.Host, []byte(".")), string(name))
+}
+
 // sameHostName reports whether two authorities differ at most in letter case, a final dot and the port.
 func sameHostName(a, b []byte) bool {
 	nameA, _ := cutPort(a)

@@ -55,3 +55,35 @@ func TestARequestNamesOneValidHost(t *testing.T) {
 		}
 	}
 }
+
+func TestARequestIsForTheNameOfItsHandshake(t *testing.T) {
+	for _, c := range []struct {
+		line, field, name string
+		want              bool
+	}{
+		{"GET /", "A.test.:8443", "a.TEST", true},
+		{"GET https://a.test/", "", "a.test", true},
+		{"GET /", "10.0.0.1:443", "", true},
+		{"GET /", "[::1]:443", "", true},
+		{"GET /", "", "", true},
+
+		{"GET /", "b.test", "a.test", false},
+		{"GET /", "b.test", "", false},
+		{"GET /", "", "a.test", false},
+		{"GET /", "10.0.0.1", "a.test", false},
+		{"GET https://b.test/", "", "a.test", false},
+		{"CONNECT b.test:443", "a.test", "a.test", false},
+		{"GET /", "a.test:].b.test", "a.test", false},
+		{"GET /", "a.test", "a.test:443", false},
+		{"GET /", "a.test", "a.te\u017ft", false}, // Unicode folds this letter to s
+	} {
+		head := c.line + " HTTP/1.1\r\n"
+		if c.field != "" {
+			head += "Host: " + c.field + "\r\n"
+		}
+		target := TargetOf([]byte(head + "\r\n"))
+		if got := target.IsFor([]byte(c.name)); got != c.want {
+			t.Errorf("%q after a handshake for %q: got %v, want %v", head, c.name, got, c.want)
+		}
+	}
+}

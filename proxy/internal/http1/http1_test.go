@@ -4,9 +4,11 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -44,13 +46,18 @@ func outcome(mode state.Forwarded, sent string, size int) (string, Fault) {
 	}
 }
 
-const ours = "X-Forwarded-Proto: http\r\nX-Forwarded-For: 192.0.2.7\r\n"
+// ours are the fields that pen adds by default. The other modes add only oursXFF.
+const (
+	oursXFF = "X-Forwarded-Proto: http\r\nX-Forwarded-For: 192.0.2.7\r\n"
+	ours    = oursXFF + "X-Real-IP: 192.0.2.7\r\n"
+)
 
 func TestForwardedHeadersFollowTheMode(t *testing.T) {
-	sent := "GET / HTTP/1.1\r\nHost: a\r\nX-FORWARDED-for: 1.1.1.1\r\nA: b\r\nx-forwarded-proto: https\r\nX-Forwarded-For:\t2.2.2.2 \r\nX_Forwarded_For: 3.3.3.3\r\nx-forwarded.proto: https\r\n\r\n"
+	const claims = "X-Real-IP: 1\r\nx_real_ip: 2\r\nFORWARDED: for=3\r\nX-Forwarded-Ssl: on\r\nX_Forwarded_Host: b\r\nX-Forwarded-Preferred-Username: root\r\n"
+	sent := "GET / HTTP/1.1\r\nHost: a\r\nX-FORWARDED-for: 1.1.1.1\r\nA: b\r\nx-forwarded-proto: https\r\nX-Forwarded-For:\t2.2.2.2 \r\nX_Forwarded_For: 3.3.3.3\r\nx-forwarded.proto: https\r\n" + claims + "\r\n"
 	for mode, want := range map[state.Forwarded]string{
 		state.ForwardedRemove: "GET / HTTP/1.1\r\nHost: a\r\nA: b\r\n" + ours + "\r\n",
-		state.ForwardedAppend: "GET / HTTP/1.1\r\nHost: a\r\nA: b\r\nx-forwarded-proto: https\r\nX-Forwarded-For: 1.1.1.1, 2.2.2.2, 192.0.2.7\r\n\r\n",
+		state.ForwardedAppend: "GET / HTTP/1.1\r\nHost: a\r\nA: b\r\nx-forwarded-proto: https\r\n" + claims + "X-Forwarded-For: 1.1.1.1, 2.2.2.2, 192.0.2.7\r\n\r\n",
 		state.ForwardedKeep:   sent,
 		state.ForwardedOff:    sent,
 	} {
@@ -63,9 +70,12 @@ func TestForwardedHeadersFollowTheMode(t *testing.T) {
 	if got, err := outcome(state.ForwardedOff, bare, 4096); err != FaultNone || got != bare {
 		t.Errorf("off: got\n%s%v, want\n%s", got, err, bare)
 	}
-	for _, mode := range []state.Forwarded{state.ForwardedRemove, state.ForwardedAppend, state.ForwardedKeep} {
-		got, err := outcome(mode, "PURGE /a%20b?c=d HTTP/1.0\r\n\r\n", 4096)
-		if want := "PURGE /a%20b?c=d HTTP/1.0\r\n" + ours + "\r\n"; err != FaultNone || got != want {
+	const unrelated = "PURGE /a%20b?c=d HTTP/1.0\r\nX-Forwarded: 1\r\nX-Forwarder-A: 1\r\nForwarded-By: 1\r\nX-Real-ID: 1\r\n"
+	for mode, added := range map[state.Forwarded]string{
+		state.ForwardedRemove: ours, state.ForwardedTrusted: ours, state.ForwardedAppend: oursXFF, state.ForwardedKeep: oursXFF,
+	} {
+		got, err := outcome(mode, unrelated+"\r\n", 4096)
+		if want := unrelated + added + "\r\n"; err != FaultNone || got != want {
 			t.Errorf("mode %d: got\n%s%v, want\n%s", mode, got, err, want)
 		}
 	}
@@ -77,8 +87,8 @@ func TestHTTPForwarder(t *testing.T) {
 		secure bool
 		want   string
 	}{
-		{netip.MustParseAddr("::ffff:192.0.2.1"), false, "X-Forwarded-Proto: http\r\nX-Forwarded-For: 192.0.2.1\r\n"},
-		{netip.MustParseAddr("fe80::1%eth0"), true, "X-Forwarded-Proto: https\r\nX-Forwarded-For: fe80::1\r\n"},
+		{netip.MustParseAddr("::ffff:192.0.2.1"), false, "X-Forwarded-Proto: http\r\nX-Forwarded-For: 192.0.2.1\r\nX-Real-IP: 192.0.2.1\r\n"},
+		{netip.MustParseAddr("fe80::1%eth0"), true, "X-Forwarded-Proto: https\r\nX-Forwarded-For: fe80::1\r\nX-Real-IP: fe80::1\r\n"},
 		{netip.Addr{}, false, "X-Forwarded-Proto: http\r\n"}, // on a Unix socket
 	} {
 		h := Rewriter{Mode: state.ForwardedRemove, Client: c.client, Secure: c.secure}
@@ -181,6 +191,7 @@ func TestHTTPFaults(t *testing.T) {
 		{"GET http://a:81/ HTTP/1.1\r\nHost: a:81\r\n\r\n", FaultNone},
 		{"GET http://a/ HTTP/1.1\r\n\r\n", FaultNone},
 		{"GET / HTTP/1.1\r\nConnection: close, X-Forwarded-For\r\n\r\n", FaultConnection},
+		{"GET / HTTP/1.1\r\nConnection: close, x-real-ip\r\n\r\n", FaultConnection},
 		{"GET / HTTP/1.1\r\nConnection: content-length\r\n\r\n", FaultConnection},
 		{"POST / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\nx", FaultLength},
 		{"POST / HTTP/1.1\r\nContent-Length: 1, 1\r\n\r\nx", FaultLength},
@@ -226,6 +237,7 @@ func TestHTTPFaults(t *testing.T) {
 		"\r\n":   FaultChunk,
 		"5;" + strings.Repeat("x", 5000) + "\r\n":   FaultChunk,
 		"0\r\nX-Forwarded-For: 1.1.1.1\r\n\r\n":     FaultTrailer,
+		"0\r\nX-Forwarded-Host: a\r\n\r\n":          FaultTrailer,
 		"0\r\nx_forwarded_proto: https\r\n\r\n":     FaultTrailer,
 		"0\r\nContent-Length: 1\r\n\r\n":            FaultTrailer,
 		"0\r\nHost: a\r\n\r\n":                      FaultTrailer,
@@ -421,6 +433,8 @@ func (r fuzzed) spoil(s string) string {
 	return string(b)
 }
 
+var forwardingName = regexp.MustCompile(`(?i)^(forwarded|x[^a-z0-9]real[^a-z0-9]ip|x[^a-z0-9]forwarded[^a-z0-9].*)$`)
+
 // heard is what a server reads: every request, as package net/http reads it.
 func heard(t *testing.T, stream string) (all []string, err error) {
 	t.Helper()
@@ -433,13 +447,7 @@ func heard(t *testing.T, stream string) (all []string, err error) {
 		if err != nil {
 			return all, err
 		}
-		r.Header.Del("X-Forwarded-For")
-		r.Header.Del("X-Forwarded-Proto")
-		for name := range r.Header {
-			if sameCGIName([]byte(name), forwardedFor) || sameCGIName([]byte(name), forwardedProto) {
-				delete(r.Header, name)
-			}
-		}
+		maps.DeleteFunc(r.Header, func(name string, _ []string) bool { return forwardingName.MatchString(name) })
 		body, err := io.ReadAll(r.Body)
 		all = append(all, fmt.Sprintf("%s %s %s %q %v %d %v %q %v %v", r.Method, r.RequestURI, r.Proto, r.Host, r.Header, r.ContentLength, r.TransferEncoding, body, r.Trailer, err))
 		if err != nil {

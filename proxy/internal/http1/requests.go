@@ -94,7 +94,7 @@ func (p *RequestParser) Next(out, b []byte) (_ []byte, n int, ev Event, f Fault)
 			p.stage = atRequestChunk
 		case inRequestTrailer:
 			if size, f = p.scan.find(rest); size > 0 {
-				f = cmp.Or(checkTrailer(rest[:size]), p.edits.checkTrailer(rest[:size]))
+				f = cmp.Or(checkTrailer(rest[:size]), p.checkEditedTrailer(rest[:size]))
 			}
 			if size == 0 || f != FaultNone {
 				return out, n, NeedsMore, f

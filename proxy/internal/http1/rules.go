@@ -83,6 +83,7 @@ func (r *Rules) list(response bool) *ruleList {
 type ruleChain struct {
 	entry, routed *ruleList
 	request       bool
+	ownRealIP     bool // the message's X-Real-IP is pen's own, so a reserved name does not drop it
 }
 
 func (c ruleChain) isEmpty() bool  { return c.entry.lengths|c.routed.lengths == 0 }
@@ -97,12 +98,16 @@ func (c ruleChain) find(name []byte) (ruled, dropped bool) {
 	}
 	for _, list := range [...]*ruleList{c.entry, c.routed} {
 		for i := range list.rules {
-			if r := &list.rules[i]; sameName(name, r.name, c.request) {
+			if r := &list.rules[i]; sameName(name, r.name, c.request) && !c.exempts(r) {
 				ruled, dropped = true, dropped || r.drops
 			}
 		}
 	}
 	return ruled, dropped
+}
+
+func (c ruleChain) exempts(r *rule) bool {
+	return r.reserved && c.ownRealIP && sameName(r.name, realIP, true)
 }
 
 // spares reports whether a request's head can pass unchanged, without being copied: the rules only

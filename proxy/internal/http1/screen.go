@@ -17,7 +17,7 @@ func (x *Exchange) Inherit() {
 	x.responses.served = true
 }
 
-// Screen is called with the server's bytes, and returns the bytes to pass to FromServer or
+// Screen is called with the server's bytes, and returns the bytes to pass to PassResponses or
 // EditResponses. After Inherit it returns nothing until the server's bytes are known to begin with a
 // status line.
 func (x *Exchange) Screen(b []byte) []byte {

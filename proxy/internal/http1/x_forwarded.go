@@ -7,7 +7,7 @@ import (
 	"pen/state"
 )
 
-// Rewriter holds what is needed to set X-Forwarded-For and X-Forwarded-Proto, and to edit heads.
+// Rewriter holds what is needed to set the forwarding headers, and to edit heads.
 type Rewriter struct {
 	Client netip.Addr // the connection's peer; the zero Addr if it has no IP address
 	Router Router     // nil: requests are not routed, and get no Edits
@@ -19,11 +19,37 @@ type Rewriter struct {
 	named       netip.Addr // the client that a trusted proxy has named for the latest request
 }
 
-// identify asks the Router for the client of a request, and notes whether that client uses HTTPS.
-func (h *Rewriter) identify(fields []byte) {
-	var trusted bool
+// identify asks the Router for the client of a request, and notes whether that client uses HTTPS. It
+// reports whether the peer is a trusted proxy.
+func (h *Rewriter) identify(fields []byte) (trusted bool) {
 	h.named, trusted = h.Router.Identify(h.Client, fields)
-	h.otherScheme = trusted && h.Mode == state.ForwardedTrusted && namesHTTPS(fields, h.Secure) != h.Secure
+	h.otherScheme = trusted && namesHTTPS(fields, h.Secure) != h.Secure
+	return trusted
+}
+
+// dropForgedClients removes the header lines in out[begin:] that a server would take for the Router's
+// ClientHeader, although no trusted proxy has written them. A proxy passes on its client's other spellings.
+func (h *Rewriter) dropForgedClients(out []byte, begin int, trusted bool, seen *seenFields) []byte {
+	header := h.Router.ClientHeader()
+	if header == "" {
+		return out
+	}
+	switch kindOf([]byte(header)) {
+	case otherField, claimField:
+	case forField:
+		seen.forwardedFor = seen.forwardedFor && trusted
+		seen.clients = seen.clients && trusted
+	default: // dropping a field such as Content-Length would change the request's framing
+		return out
+	}
+	kept := out[:begin]
+	for line := range bytes.Lines(out[begin:]) {
+		name := line[:bytes.IndexByte(line, ':')]
+		if !sameName(name, header, true) || (trusted && equalFold(name, header)) {
+			kept = append(kept, line...)
+		}
+	}
+	return kept
 }
 
 // namesHTTPS reports whether the last entry of X-Forwarded-Proto names a scheme with TLS. Without a
@@ -46,8 +72,8 @@ func namesHTTPS(fields []byte, ofPeer bool) bool {
 
 func (h *Rewriter) isHTTPS() bool { return h.Secure != h.otherScheme }
 
-// IsHTTPS reports whether the client of the latest request uses TLS. With state.ForwardedTrusted, a
-// trusted proxy's X-Forwarded-Proto takes precedence over the connection to pen.
+// IsHTTPS reports whether the client of the latest request uses TLS. A trusted proxy's
+// X-Forwarded-Proto takes precedence over the connection to pen.
 func (x *Exchange) IsHTTPS() bool { return x.requests.isHTTPS() }
 
 // client returns the client of the latest request.
@@ -71,6 +97,8 @@ func (h *Rewriter) keepsField(field fieldLine, seen *seenFields) bool {
 		return h.Mode == state.ForwardedKeep || h.Mode == state.ForwardedOff
 	case protoField:
 		seen.proto = true
+		return !h.Mode.Replaces()
+	case claimField:
 		return !h.Mode.Replaces()
 	case forVariant, protoVariant:
 		return h.Mode == state.ForwardedKeep || h.Mode == state.ForwardedOff
@@ -118,5 +146,16 @@ func (h *Rewriter) appendForwarded(out, fields []byte, seen *seenFields) []byte 
 		}
 		out = last.Unmap().WithZone("").AppendTo(out)
 	}
+	return append(out, crlf...)
+}
+
+// appendRealIP appends X-Real-IP, if h.Mode calls for it and the client has an address.
+func (h *Rewriter) appendRealIP(out []byte) []byte {
+	client := h.client()
+	if !h.Mode.Replaces() || !client.IsValid() {
+		return out
+	}
+	out = append(out, realIP+": "...)
+	out = client.Unmap().WithZone("").AppendTo(out)
 	return append(out, crlf...)
 }

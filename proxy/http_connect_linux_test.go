@@ -11,51 +11,72 @@ import (
 	"pen/state"
 )
 
-// The server answers as a forward proxy does, and then serves the next request, as Netty can.
-func TestConnectLeadsPastNoTargetThatRefuses(t *testing.T) {
-	path := state.SetRestriction{Service: "staff", Rule: state.Restriction{Path: "/secret"}}
-	useList := setIn("staff", state.OptClientACL, state.Int(1))
-	for name, c := range map[string]struct {
-		ofTarget []state.Op
-		tunnel   bool
-	}{
-		"no refusal":             {nil, true},
-		"path":                   {[]state.Op{path}, false},
-		"client_acl that denies": {[]state.Op{denyLoopback, useList}, false},
-		"client_acl that admits": {[]state.Op{useList}, true},
-		"respond 403":            {[]state.Op{setIn("staff", state.OptRespond, state.Text("403"))}, false},
-		"respond 404":            {[]state.Op{setIn("staff", state.OptRespond, state.Text("404"))}, false},
-		"respond 200":            {[]state.Op{setIn("staff", state.OptRespond, state.Text("200"))}, true},
-		"maintenance":            {[]state.Op{setIn("staff", state.OptMaintenance, state.Text("on"))}, true},
-	} {
-		for _, way := range []string{"route", "divert"} {
-			t.Run(name+" by "+way, func(t *testing.T) {
-				server := answersConnect(t, "HTTP/1.1 200 OK\r\n\r\n")
-				s := newWeb(t, Options{}, server)
-				if way == "route" {
-					s.route("*/secret", "staff", server)
-				} else {
-					s.divert(ifCanary, "staff", server)
-				}
-				s.apply(c.ofTarget...)
-				got := sendAndReadAll(t, s, connectRequest+"GET /secret HTTP/1.1\r\nHost: a\r\nX-Canary: 1\r\n\r\n")
-				if strings.Contains(got, "served /secret") != c.tunnel || strings.HasPrefix(got, "HTTP/1.1 400 ") == c.tunnel {
-					t.Errorf("got %q, want a tunnel: %v", got, c.tunnel)
-				}
-			})
-		}
+// declareProxies gives services http_connect.
+func (s *testProxy) declareProxies(services ...string) {
+	s.apply(state.SetLevel{Level: state.NewestLevel})
+	for _, service := range services {
+		s.apply(setIn(service, state.OptHTTPConnect, state.Int(int(state.ConnectOn))))
 	}
 }
 
-func TestConnectLeadsPastNoRefusalOfTheListener(t *testing.T) {
-	for status, want := range map[string]string{"403": "HTTP/1.1 400 ", "200": "HTTP/1.1 200 OK\r\n\r\n"} {
-		server := answersConnect(t, "HTTP/1.1 200 OK\r\n\r\n")
-		s := newWeb(t, Options{}, server)
-		s.route("a", "public", server)
-		s.set(state.OptRespond, state.Text(status))
-		if got := sendAndReadAll(t, s, connectRequest+requestFor("inner/")); !strings.HasPrefix(got, want) {
-			t.Errorf("respond %s: got %q, want %q first", status, got, want)
+// The server answers as a forward proxy does, and then serves the next request, as Netty can.
+func TestOnlyDeclaredProxiesGetConnect(t *testing.T) {
+	const tunnel, refused, guarded = "200", "405", "400"
+	var (
+		raised  = state.SetLevel{Level: state.NewestLevel}
+		connect = func(service string, c state.Connect) state.Op {
+			return setIn(service, state.OptHTTPConnect, state.Int(int(c)))
 		}
+		path = func(service string) state.Op {
+			return state.SetRestriction{Service: service, Rule: state.Restriction{Path: "/secret"}}
+		}
+		route     = state.SetRoute{Pattern: "a", To: "other"}
+		elsewhere = state.SetRoute{Pattern: "b", To: "other"}
+		divert    = state.SetDivert{Rule: state.Divert{Condition: state.Condition{Methods: "CONNECT"}, To: "other"}}
+	)
+	for name, c := range map[string]struct {
+		ops  []state.Op
+		want string
+	}{
+		"no line":                       {[]state.Op{raised, connect("", state.ConnectUnset)}, refused},
+		"on":                            {[]state.Op{raised, connect("", state.ConnectOn)}, tunnel},
+		"off":                           {[]state.Op{raised, connect("", state.ConnectOff)}, refused},
+		"bare, before the rise":         {nil, tunnel},
+		"bare, after the rise":          {[]state.Op{raised, connect("", state.ConnectKept)}, tunnel},
+		"a site, before the rise":       {[]state.Op{elsewhere}, refused},
+		"a site since the rise":         {[]state.Op{raised, connect("", state.ConnectKept), elsewhere}, refused},
+		"on in the route's target":      {[]state.Op{raised, route, connect("other", state.ConnectOn)}, tunnel},
+		"on only before the route":      {[]state.Op{raised, route, connect("", state.ConnectOn)}, refused},
+		"on only in another target":     {[]state.Op{raised, elsewhere, connect("other", state.ConnectOn)}, refused},
+		"on in the target of divert":    {[]state.Op{raised, divert, connect("other", state.ConnectOn)}, tunnel},
+		"on only before divert":         {[]state.Op{raised, divert, connect("", state.ConnectOn)}, refused},
+		"path in the listening service": {[]state.Op{raised, route, connect("other", state.ConnectOn), path("")}, guarded},
+		"path in the target":            {[]state.Op{raised, route, connect("other", state.ConnectOn), path("other")}, guarded},
+		"path off the way":              {[]state.Op{raised, elsewhere, connect("", state.ConnectOn), path("other")}, tunnel},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server := answersConnect(t, "HTTP/1.1 200 OK\r\n\r\n")
+			s := newWeb(t, Options{}, server)
+			s.route("b", "other", server)
+			s.apply(state.SetRoute{Pattern: "b"})
+			s.apply(c.ops...)
+			got := sendAndReadAll(t, s, connectRequest+requestFor("a/secret"))
+			if !strings.HasPrefix(got, "HTTP/1.1 "+c.want) || strings.Contains(got, "served /secret") != (c.want == tunnel) {
+				t.Errorf("got %q, want status %s", got, c.want)
+			}
+		})
+	}
+}
+
+func TestARefusedConnectIsExplainedOnlyToTheOperator(t *testing.T) {
+	server := answersConnect(t, "HTTP/1.1 200 OK\r\n\r\n")
+	s := newWeb(t, Options{}, server)
+	s.route("a", "site", server)
+	if got := sendAndReadAll(t, s, connectRequest); !strings.Contains(got, "\r\nAllow: GET") || strings.Contains(got, "http_connect") {
+		t.Errorf("got %q, want Allow and no keyword", got)
+	}
+	if st := s.Stats("site"); st.Refused["http_connect"] != 1 || st.HTTP.OwnResponses[http.StatusMethodNotAllowed] != 1 {
+		t.Errorf("got the refusals %v and the responses %v, want one http_connect and one 405", st.Refused, st.HTTP.OwnResponses)
 	}
 }
 
@@ -63,31 +84,10 @@ func TestAForwardProxyStillRefusesItsDeniedClientsWith403(t *testing.T) {
 	server := answersConnect(t, "HTTP/1.1 200 OK\r\n\r\n")
 	s := newWeb(t, Options{}, server)
 	s.route("a", "squid", server)
+	s.declareProxies("squid")
 	s.apply(denyLoopback, setIn("squid", state.OptClientACL, state.Int(1)))
 	if got := sendAndReadAll(t, s, connectRequest); !strings.HasPrefix(got, "HTTP/1.1 403 ") {
 		t.Errorf("got %q, want status 403", got)
-	}
-}
-
-func TestAClientThatIsBoundToOneOfSeveralNamesGetsNoTunnel(t *testing.T) {
-	for _, c := range []struct{ isBound, hasRoute, want bool }{{true, true, true}, {true, false, false}, {false, true, false}} {
-		s := newKeptRig(t, false)
-		s.verifyClients()
-		s.apply(s.service("b", "", "B")...)
-		if c.isBound {
-			s.apply(setIn("a", state.OptTLSSNIPath, state.Text(t.TempDir())))
-		}
-		if c.hasRoute {
-			s.apply(state.SetRoute{Service: "a", Pattern: "routed.test", To: "b"})
-		}
-		request, err := http.NewRequestWithContext(t.Context(), http.MethodConnect, "http://a.test:80", nil)
-		must(t, err)
-		response, err := s.newClient(false).transport.RoundTrip(request)
-		must(t, err)
-		response.Body.Close()
-		if got := response.StatusCode == http.StatusBadRequest; got != c.want {
-			t.Errorf("%+v: got status %d", c, response.StatusCode)
-		}
 	}
 }
 
@@ -100,6 +100,7 @@ func TestAFramedResponseToConnectLeadsPastNoRoute(t *testing.T) {
 		server := answersConnect(t, response)
 		s := newWeb(t, Options{}, server)
 		s.route("*/secret", "staff", server)
+		s.declareProxies("")
 		s.apply(setIn("staff", state.OptMaintenance, state.Text("on")))
 		got := sendAndReadAll(t, s, connectRequest+"GET /secret HTTP/1.1\r\nHost: a\r\n\r\n")
 		if !strings.HasPrefix(got, response+"HTTP/1.1 503 ") {
@@ -115,6 +116,7 @@ func TestConnectLeadsPastBodyMaxOnlyToAProxy(t *testing.T) {
 		"HTTP/1.1 200 OK\r\n\r\n":                      true,
 	} {
 		s := newWeb(t, Options{}, answersConnect(t, response))
+		s.declareProxies("")
 		s.textIn("", state.OptBodyMax, "10")
 		if got := sendAndReadAll(t, s, connectRequest+upload); strings.Contains(got, "served /big") != tunnel {
 			t.Errorf("got %q, want a tunnel: %v", got, tunnel)
@@ -129,6 +131,7 @@ func TestOnlyAProxyGetsTheClientsOwnHeadersAfterConnect(t *testing.T) {
 		"HTTP/1.1 200 OK\r\n\r\n":                      "192.0.2.1",
 	} {
 		s := newWeb(t, Options{}, answersConnect(t, response))
+		s.declareProxies("")
 		if got := sendAndReadAll(t, s, connectRequest+forged); !strings.HasSuffix(got, "after CONNECT for "+want) {
 			t.Errorf("got %q, want a request for %s", got, want)
 		}
@@ -143,6 +146,7 @@ func TestATunnelBeginsOnANewServerConnection(t *testing.T) {
 			connections.Add(1)
 			mirror(c)
 		}))
+		s.declareProxies("")
 		s.set(state.OptHTTPReuse, state.Bool(reuse))
 		c := s.dial()
 		io.WriteString(c, requestFor("a/")+connectRequest+"in the tunnel")
@@ -159,6 +163,7 @@ func TestATunnelBeginsOnANewServerConnection(t *testing.T) {
 // The server may be a faulty proxy, whose connection now leads wherever the client has asked.
 func TestAConnectionIsNotSharedAfterAnAcceptedConnect(t *testing.T) {
 	s := newWeb(t, Options{Loops: 1}, answersConnect(t, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
+	s.declareProxies("")
 	s.route("*/secret", "closed")
 	s.apply(setIn("closed", state.OptRespond, state.Text("200")), setIn("", state.OptHTTPReuse, state.Bool(true)))
 	first := s.dial()
