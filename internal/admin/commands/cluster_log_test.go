@@ -1,0 +1,26 @@
+package commands
+
+import (
+	"testing"
+
+	"pen/state"
+)
+
+func TestChangesHideWhatServersGetInHeaders(t *testing.T) {
+	rule := func(response bool, action state.HeaderAction, value string) state.Op {
+		return state.SetHeader{Rule: state.HeaderRule{Response: response, Action: action, Name: "Key", Value: value}}
+	}
+	for op, want := range map[state.Op]string{
+		rule(false, state.HeaderSet, "s3cr3t"): "header request set Key (hidden)",
+		rule(false, state.HeaderAdd, "s3cr3t"): "header request add Key (hidden)",
+		rule(false, state.HeaderRemove, ""):    "header request remove Key",
+		rule(true, state.HeaderSet, "public"):  "header response set Key public",
+
+		state.SetHealthHeader{Header: state.HealthHeader{Name: "Key", Value: "s3cr3t"}}: "health_header Key (hidden)",
+		state.SetHealthHeader{Header: state.HealthHeader{Name: "Key"}}:                  "no health_header Key",
+	} {
+		if got := new(Handler).opText(op); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
