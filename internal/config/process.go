@@ -73,8 +73,8 @@ func anonymousKeyword() Keyword {
 	k := reloaded(startText("control_anonymous", "LEVEL", TypeEnum, func(l *Local) *string { return &l.Anonymous },
 		"level of TCP users of the control port who have no token"))
 	k.Args[0].Among = []string{"none", "read", "operate", "all"}
-	k.Negatable = false // `no control_anonymous` would suggest the level none, but restore the default, all
-	k.reply = func(_ *Statement, _ *state.View, l *Local) string { return line(cmp.Or(l.Anonymous, "all")) }
+	k.Negatable = false // `no control_anonymous` would suggest the level none, but restore the default
+	k.reply = func(_ *Statement, _ *state.View, l *Local) string { return line(l.AnonymousLevel()) }
 	return k
 }
 

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -25,7 +24,7 @@ func (d *daemon) openPorts(ctx context.Context, seed state.Command, local *confi
 	if err != nil {
 		return err
 	}
-	if err := d.setAccess(local); err != nil {
+	if err := d.setAccess(local, local); err != nil {
 		return err
 	}
 	switch err := d.listenForControl(ctx, view, local); {
@@ -63,16 +62,24 @@ func (d *daemon) closePorts() {
 	_, _, _ = d.control.Close(), d.metrics.Close(), d.web.Close() // they never fail
 }
 
-// setAccess reads the token file and applies it together with the level for peers without a token.
+// setAccess reads the token file of want and applies it together with the level for peers without a token.
 // On an error the previous tokens stay, but the level is still applied: a mistake in the token file
-// must not leave the port open.
-func (d *daemon) setAccess(l *config.Local) error {
-	tokens, err := control.ReadTokens(l.Tokens)
+// must not leave the port open. open has the addresses at which the ports are.
+func (d *daemon) setAccess(want, open *config.Local) error {
+	tokens, err := control.ReadTokens(want.Tokens)
 	if err != nil {
 		tokens = d.control.Tokens()
 	}
-	d.control.SetAccess(control.Access{Tokens: tokens, Anonymous: control.ParseLevel(cmp.Or(l.Anonymous, "all"))})
+	d.control.SetAccess(control.Access{Tokens: tokens, Anonymous: anonymousLevel(want, open)})
 	return err
+}
+
+// anonymousLevel returns the level that want gives to peers without a token. Its default depends on the
+// ports, so the lower one applies until they have moved from where open has them.
+func anonymousLevel(want, open *config.Local) control.Level {
+	unmoved := *open
+	unmoved.Anonymous = want.Anonymous
+	return min(control.ParseLevel(want.AnonymousLevel()), control.ParseLevel(unmoved.AnonymousLevel()))
 }
 
 // errRootControl is why there is no control port for root without -u.
@@ -108,7 +115,7 @@ var errJailedSocket = errors.New("control port: a socket outside its jail is out
 func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func(*config.Local), notes []string) {
 	v, now := d.state.View(), d.local.Load()
 	to := *now
-	if err := d.setAccess(file); err != nil {
+	if err := d.setAccess(file, now); err != nil {
 		d.log.Warn("the tokens of before stay", "err", err)
 		notes = append(notes, err.Error()+"; the previous tokens stay in use")
 	} else {
@@ -139,6 +146,7 @@ func (d *daemon) movePorts(ctx context.Context, file *config.Local) (change func
 		to.Web = file.Web
 		to.WebCert = file.WebCert
 	}
+	d.control.SetAccess(control.Access{Tokens: d.control.Tokens(), Anonymous: anonymousLevel(file, &to)})
 	return func(l *config.Local) {
 		l.Control = to.Control
 		l.Metrics = to.Metrics
