@@ -137,7 +137,7 @@ type PutCertificate struct {
 	Certificate
 }
 
-// op returns a separate opcode if TXT is set, because the encoding of level 4 has no room for it.
+// op returns a separate opcode if TXT is set, because the plain opcode has no room for it.
 func (o PutCertificate) op() opcode {
 	if o.TXT != (ChallengeTXT{}) {
 		return opPutCertificateWithTXT

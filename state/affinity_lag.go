@@ -4,9 +4,9 @@ import "sync/atomic"
 
 // MaxVisitLag returns how long a node may wait before it proposes a client's visit, in milliseconds.
 // Meanwhile the client may expire in the affinity table. So a table retains an expired client for that
-// long, and a visit with KeepServer revives the client. Before level 6 the result is 0.
+// long, and a visit with KeepServer revives the client.
 func (v *View) MaxVisitLag() Time {
-	if v.Level() < 6 {
+	if !v.Level().retainsExpiredClients() {
 		return 0
 	}
 	return 10 * 60 * 1000

@@ -15,9 +15,9 @@ import (
 const overtakenAfter Time = 100
 
 // overtakenSince returns the time of the command that is being applied, if that time lies more than
-// overtakenAfter behind the state's time. Otherwise, and below state level 8, it returns 0.
+// overtakenAfter behind the state's time. Otherwise it returns 0.
 func (d *viewDraft) overtakenSince() Time {
-	if d.view.Level() < 8 || d.view.Time-d.proposedAt <= overtakenAfter {
+	if !d.view.Level().detectsOvertakenVisits() || d.view.Time-d.proposedAt <= overtakenAfter {
 		return 0
 	}
 	return d.proposedAt

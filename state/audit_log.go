@@ -22,7 +22,7 @@ type Change struct {
 }
 
 // Changes returns the audit log: the last commands that changed settings, oldest first. The log has
-// commands from operators and files, but none caused by traffic. It exists from level 2 on.
+// commands from operators and files, but none caused by traffic.
 func (v *View) Changes() []Change { return slices.Clip(v.changes) }
 
 // Ops returns the operations of the change, without the ones that More counts. A change with no
@@ -50,8 +50,7 @@ func (Timestamp) op() opcode { return opTimestamp }
 func (o Timestamp) String() string { return "at " + o.Wall.Time().UTC().Format(time.DateTime) }
 
 // isSetting reports whether an operation belongs in the audit log: it is of a kind that operators
-// and files ask for, and it fits in one line. Changes of named access lists count from level 3 on,
-// because level 2 programs omit them and all nodes must record the same.
+// and files ask for, and it fits in one line.
 func isSetting(o Op, level Level) bool {
 	switch o.(type) {
 	case AddService, RemoveService, Set, SetServer, RemoveServer, AppendACL, ClearACL, SetNode, SetLevel, SetRoute, SetHeader, SetRestriction, SetDiscovery, SetBan, RemoveACLEntry:
@@ -59,7 +58,7 @@ func isSetting(o Op, level Level) bool {
 	case SetNumbers, Rebalance, SetHealthHeader, SetDivert:
 		return true
 	case AppendNamedACL, RemoveNamedACL:
-		return level >= 3
+		return level.auditsNamedACLs()
 	}
 	return false
 }
@@ -69,7 +68,7 @@ func isSetting(o Op, level Level) bool {
 // clients. The backing array of the log is shared with earlier views, which do not see beyond their
 // length.
 func (v *View) recordChange(c Command) {
-	if v.Level() < 2 {
+	if !v.Level().hasAuditLog() {
 		return
 	}
 	change := Change{Time: v.Time, By: c.By}

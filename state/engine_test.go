@@ -2,7 +2,7 @@ package state
 
 import "testing"
 
-func TestEveryOptionHasALevelAndEngines(t *testing.T) {
+func TestEveryOptionHasEnginesAndAKnownLevel(t *testing.T) {
 	for _, o := range Options() {
 		if r := options[o]; r.level > NewestLevel || r.engines == 0 {
 			t.Errorf("%v: level %d, engines %03b", o, r.level, r.engines)

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// HashKey is the part of an HTTP request that `balance hash` uses instead of the client's address, from
-// level 10 on. The zero value is no key.
+// HashKey is the part of an HTTP request that `balance hash` uses instead of the client's address.
+// The zero value is no key.
 type HashKey struct {
 	Source KeySource
 	Name   string // the query parameter or header to hash; empty if the path is hashed

@@ -16,8 +16,8 @@ type HealthHeader struct{ Name, Value string }
 // HealthHeaders are the headers of a service's checks, one for each Key and sorted by it.
 type HealthHeaders []HealthHeader
 
-// SetHealthHeader adds a header to the checks of a service or replaces the one of that name, from
-// level 10 on. An empty value removes it.
+// SetHealthHeader adds a header to the checks of a service or replaces the one of that name.
+// An empty value removes it.
 type SetHealthHeader struct {
 	Service string
 	Header  HealthHeader

@@ -80,8 +80,7 @@ func (r Redirect) String() string {
 }
 
 // redirectPortOption and redirectToOption build the two rows of `redirect` in the table of options.
-// Setting the port also clears the URL, so that `no redirect` and `redirect https` do not need the
-// newer state level of a redirect to a URL. Setting a URL clears the port.
+// Setting the port clears the URL, and setting a URL clears the port.
 func redirectPortOption() option {
 	o := rangeOption("redirect", func(t optionTarget) *int { return &t.HTTP.RedirectPort }, 0, 65535)
 	o.set = func(t optionTarget, v Value) { t.HTTP.RedirectPort, t.HTTP.RedirectTo = v.num, Redirect{} }

@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-func TestNothingNewBeforeItsLevel(t *testing.T) {
+func TestLevelOnlyRises(t *testing.T) {
 	m := New()
 	timeout := Command{By: "somebody", Ops: []Op{Set{"", OptTimeout, Int(7)}}}
 	m.Apply(timeout)
 	if v := m.View(); v.Level() != 1 || len(v.Changes()) != 0 {
 		t.Errorf("a new state: got level %d and %d changes, want 1 and none", v.Level(), len(v.Changes()))
 	}
-	// As the first version wrote it: nothing follows the services.
+	// At level 1, nothing follows the services.
 	c := &coder{}
 	h := newSnapshotHead(m.View())
 	h.code(c)
@@ -182,5 +182,15 @@ func TestSetClients(t *testing.T) {
 	}
 	if n := bare.View().Services[0].Clients().Len(); n != 0 || len(Diff(m.View(), bare.View())) != 0 {
 		t.Errorf("settings alone have %d clients and differ by %v", n, Diff(m.View(), bare.View()))
+	}
+}
+
+func TestOnlyNewSettingsNeedTheNewestLevel(t *testing.T) {
+	old := []Op{Set{"", OptTimeout, Int(7)}, SetBan{}, SetDivert{}}
+	if got := RequiredLevel(old); got != BaseLevel {
+		t.Errorf("operations of the previous release: got level %d, want %d", got, BaseLevel)
+	}
+	if got := RequiredLevel(append(old, Set{"", OptHTTPConnect, Int(1)})); got != ConnectLevel {
+		t.Errorf("with http_connect: got level %d, want %d", got, ConnectLevel)
 	}
 }

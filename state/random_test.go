@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"slices"
 
 	"pgregory.net/rapid"
 )
@@ -212,7 +213,22 @@ var anyHistory = rapid.Custom(func(t *rapid.T) []Command {
 		}
 		now += c.Time / 20
 		c.Time = now
+		if slices.ContainsFunc(c.Ops, needsLevel3) {
+			all = append(all, Command{Time: now, Ops: []Op{SetLevel{3}}})
+		}
 		all = append(all, c)
 	}
 	return all
 })
+
+// needsLevel3 reports whether o stores what the snapshots of the first two levels have no room for. No
+// proposer logs such an operation at those levels.
+func needsLevel3(o Op) bool {
+	switch o := o.(type) {
+	case UpdateHealth, RotateTickets:
+		return true
+	case SetServer:
+		return o.Fields&(FieldOutUntil|FieldDown|FieldSilent) != 0
+	}
+	return false
+}

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Rebalance moves as few remembered clients as it takes to spread them in proportion to Shares, from
-// level 6 on. A server slot whose share is 0 neither gets nor loses clients.
+// Rebalance moves as few remembered clients as it takes to spread them in proportion to Shares.
+// A server slot whose share is 0 neither gets nor loses clients.
 type Rebalance struct {
 	Service string
 	Shares  []int // by server slot

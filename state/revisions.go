@@ -25,8 +25,7 @@ type Revision struct {
 	By       string
 	Key      []byte // the key for Contents, encrypted like Certificate.Key
 	Contents []byte // the revision's Files, encrypted
-	// Renewal says that the configuration texts equal those of the previous revision. It is not set
-	// below RenewalLevel.
+	// Renewal says that the configuration texts equal those of the previous revision.
 	Renewal bool
 }
 
@@ -43,8 +42,7 @@ type SetRevisionKey struct {
 // DropRevisions removes all revisions.
 type DropRevisions struct{}
 
-// op returns a separate opcode for a renewal, because the encoding of level 6 has no room for the
-// flag.
+// op returns a separate opcode for a renewal, because the plain opcode has no room for the flag.
 func (o AddRevision) op() opcode {
 	if o.Renewal {
 		return opAddRenewal
@@ -151,17 +149,17 @@ type Files struct {
 	Passwords []PasswordUse `json:"passwords"`
 
 	// Superseded and Edits record what the commands `edit` and `replace` have changed. Serving traffic
-	// does not depend on them. An older program ignores them, and leaves Superseded nil.
+	// does not depend on them. Superseded is nil in a revision that was stored without it.
 	Superseded map[string][]uint64 `json:"superseded,omitzero"` // by file: digests of replaced versions
 	Edits      []Edit              `json:"edits,omitempty"`     // the latest changes by `edit` or `replace`
 
 	// Earlier has, for each editable file, the digests of the superseded versions that have not been
 	// current since the last `apply` that added a revision. An `apply` of such a version counts as an
-	// edit, not as an outdated copy. An older program leaves it nil.
+	// edit, not as an outdated copy. It is nil in a revision that was stored without it.
 	Earlier map[string][]uint64 `json:"earlier,omitempty"`
 
 	// CRLs are the revocation lists in force. A revision normally inherits them from the previous one,
-	// even if its own files have older lists. An older program ignores the field, and leaves it nil.
+	// even if its own files have older lists. It is nil in a revision that was stored without it.
 	CRLs CRLs `json:"crls,omitzero"`
 }
 

@@ -10,7 +10,7 @@ import (
 const MaxPartialRoutes = 256
 
 // IsPartialName reports whether the name of a pattern has a wildcard other than those of "*" and
-// "*.example.com". Such a name needs level 6.
+// "*.example.com".
 func IsPartialName(name string) bool {
 	return name != "*" && strings.Contains(strings.TrimPrefix(name, "*."), "*")
 }

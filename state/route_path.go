@@ -18,7 +18,7 @@ type Path struct {
 // PathKind says how a Path is compared.
 type PathKind uint8
 
-// The kinds of paths. All but the first need level 5.
+// The kinds of paths.
 const (
 	PathSegments PathKind = iota // "/api": this path and all below it, but not /apiary
 	PathWildcard                 // "/api*", "/*.php": the wildcard matches zero or more bytes

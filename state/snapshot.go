@@ -127,7 +127,7 @@ func marksOf(v *View) []Op {
 			switch {
 			case server == nil ||
 				(server.FailedAt == 0 && server.OutUntil == 0 && server.Down == Down{} && server.Silent == Down{}):
-			case v.Level() < 3:
+			case !v.Level().hasOutUntil():
 				ops = append(ops, SetServer{s.Name, i, FieldFailedAt, Server{FailedAt: server.FailedAt}})
 			default:
 				ops = append(ops, SetServer{s.Name, i, runtimeFields, Server{

@@ -60,13 +60,13 @@ func (h *snapshotHead) code(c *coder) {
 	h.codeCluster(c)
 }
 
-// codeCluster writes or reads the drained nodes, the remembered requests and the rest of the head. In a
-// state of level 1 without drained nodes and requests, the head ends before them.
+// codeCluster writes or reads the drained nodes, the remembered requests and the rest of the head. If
+// there is nothing of these, the head ends before them.
 func (h *snapshotHead) codeCluster(c *coder) {
 	drained, requests := uint64(len(h.drained)), uint64(len(h.requests))
 	if c.err != nil ||
 		(c.reading && len(c.buf) == 0) ||
-		(!c.reading && drained+requests == 0 && h.level < 2) {
+		(!c.reading && drained+requests == 0 && !h.level.hasLevelInHead()) {
 		return
 	}
 	c.uint64(&drained, MaxNodes)
@@ -86,10 +86,9 @@ func (h *snapshotHead) codeCluster(c *coder) {
 	h.codeLevel(c)
 }
 
-// codeLevel writes or reads the part of the head that exists from level 2 on: the level, the audit log
-// and the ticket keys. At level 1 the head ends before it.
+// codeLevel writes or reads the level, the audit log and the ticket keys, if the head has them.
 func (h *snapshotHead) codeLevel(c *coder) {
-	if c.err != nil || (c.reading && len(c.buf) == 0) || (!c.reading && h.level < 2) {
+	if c.err != nil || (c.reading && len(c.buf) == 0) || (!c.reading && !h.level.hasLevelInHead()) {
 		return
 	}
 	level := uint32(h.level)
@@ -98,7 +97,7 @@ func (h *snapshotHead) codeLevel(c *coder) {
 	if c.err == nil && h.level > NewestLevel {
 		c.err = errLevelTooNew(h.level)
 	}
-	if h.level < 2 {
+	if !h.level.hasLevelInHead() {
 		c.fail("level %d is not written", h.level)
 	}
 	n := uint64(len(h.changes))

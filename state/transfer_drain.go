@@ -8,8 +8,7 @@ const (
 	MaxTransferDrain     = 365 * 24 * 3600
 )
 
-// TransferDrain is the value of transfer_drain. Its zero value is DefaultTransferDrain, which
-// therefore also applies to a state of a level that lacks the option.
+// TransferDrain is the value of transfer_drain. Its zero value is DefaultTransferDrain.
 type TransferDrain struct {
 	BeyondDefault int // seconds added to DefaultTransferDrain; negative for a shorter time
 }

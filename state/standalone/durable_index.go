@@ -14,8 +14,7 @@ import (
 )
 
 // A deleted or truncated write-ahead log looks like a new one, or like the result of a crash. So a
-// separate file records the last index known to be on disk: the log may have more, never less. Older
-// versions ignore the file, and their appends do not contradict it.
+// separate file records the last index known to be on disk: the log may have more, never less.
 
 const (
 	durableIndexName  = "reached"

@@ -41,9 +41,8 @@ func TestLostLog(t *testing.T) {
 	}
 }
 
-// TestReachedBesideOlderVersions: a directory of an older version has no such file, and
-// what an older version adds to the log contradicts nothing.
-func TestReachedBesideOlderVersions(t *testing.T) {
+// A directory that an early release has stored has no such file, or one that is behind the log.
+func TestDurableIndexMayBeMissingOrBehind(t *testing.T) {
 	dir, _ := directory(t, 3)
 	old := read(t, dir, durableIndexName)
 	must(t, os.Remove(filepath.Join(dir, durableIndexName)))
