@@ -46,8 +46,11 @@ func (n *Node) SetDrained(by, node string, drained bool, commit func(state.Comma
 	if s.IsAlone() && m.Drained == drained && len(n.View().Seed) > 0 {
 		return nil
 	}
-	ops := append(forgetFormerMembers(n.View(), s.Members), state.SetNode{Node: m.ID.String(), Drained: drained})
-	ops = append(ops, state.Timestamp{Wall: state.At(time.Now())})
+	ops := append(
+		forgetFormerMembers(n.View(), s.Members),
+		state.SetNode{Node: m.ID.String(), Drained: drained},
+		state.Timestamp{Wall: state.At(time.Now())},
+	)
 	if err := commit(state.Command{By: by, Ops: ops}); err != nil {
 		return fmt.Errorf("%s %s: %w", what, m.label(), err)
 	}

@@ -101,7 +101,7 @@ func TestConnectionsInOneDirectionEndTheSilenceOfBoth(t *testing.T) {
 	})
 }
 
-// The new process may be an older version, and has neither the lease nor the addresses.
+// The new process has not reported yet, and has neither the lease nor the addresses.
 func TestAReportDiesWithItsProcess(t *testing.T) {
 	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c, firewalls := newTestCluster(t, 2), make([]firewall, 2)

@@ -82,7 +82,7 @@ type PeerEvidence struct {
 	Fallback       *FallbackStatus // the peer's report while it is in fallback; else nil
 	HasLease       bool            // the peer reports a valid lease
 	HasReported    bool            // this process has had a report from the peer
-	// ProcessHasReported is set when the peer's current process has reported.
+	// ProcessHasReported is set when that report is from the peer's current process.
 	ProcessHasReported bool
 	// Follows is set when the peer has led the newest term that this node knows.
 	Follows bool

@@ -91,7 +91,7 @@ func TestFallback(t *testing.T) {
 		{"promised: drained", abstaining, func(e *Evidence) { e.Drained = true }, ActWait, "drained"},
 		{"promised: no carrier", abstaining, func(e *Evidence) { e.Carrier = false }, ActWait, "carrier"},
 
-		{"no evidence: the other is of an earlier version", free, func(e *Evidence) { old(e); e.Silence-- }, ActWait, "not been silent for 3s"},
+		{"no evidence: the other has not reported", free, func(e *Evidence) { old(e); e.Silence-- }, ActWait, "not been silent for 3s"},
 		{"no evidence: asking then", free, func(e *Evidence) { old(e); e.Free = false }, ActProbe, ""},
 		{"no evidence: later", free, old, ActAcquire, ""},
 		{"no evidence: second in rank", free, func(e *Evidence) { old(e); e.Outranks = true }, ActWait, "4s"},

@@ -37,6 +37,7 @@ func (n *nodeReport) setFitness(f Fitness) {
 	}
 }
 
+// fitness returns what setFitness has put into the report.
 func (n nodeReport) fitness() Fitness {
 	j := n.Fitness
 	return Fitness{

@@ -44,7 +44,7 @@ type MemberStatus struct {
 	UnreplicatedAge time.Duration `json:"unreplicated_age_ns"`
 	Version         string        `json:"version"`
 	StateVersion    uint32        `json:"state_version"` // the newest state level that the member's program knows; zero: not reported
-	Digest          uint64        `json:"digest"`        // the digest of the member's configuration file
+	Digest          uint64        `json:"digest"`        // of the member's configuration file; zero: unknown, see comparableDigest
 	// Heartbeat is the member's heartbeat timeout. It differs from this node's while their
 	// configuration files differ; the smallest timeout then determines the lease.
 	Heartbeat time.Duration `json:"heartbeat_ns"`
@@ -102,10 +102,20 @@ const (
 
 // memberTable builds NodeStatus.Members.
 type memberTable struct {
-	status NodeStatus // this node's status, still without the members and the counts of voters
-	self   peer
-	peers  *peerTable
-	view   *state.View
+	status  NodeStatus // this node's status, still without the members and the counts of voters
+	self    peer
+	peers   *peerTable
+	view    *state.View
+	version string // of this node's program
+}
+
+// comparableDigest returns the digest of a node's configuration file, or zero if the node runs another
+// version than this one. A digest covers the defaults, so equal files may differ in it between versions.
+func (t memberTable) comparableDigest(m transport.Meta) uint64 {
+	if m.Version != t.version {
+		return 0
+	}
+	return m.Digest
 }
 
 // rows returns raft's members, then the listed nodes that only gossip knows.
@@ -151,7 +161,7 @@ func (t memberTable) member(s raft.Server, g transport.Member) MemberStatus {
 		Drained:      t.view.Drained(string(s.ID)),
 		Version:      g.Meta.Version,
 		StateVersion: p.hello.StateVersion,
-		Digest:       g.Meta.Digest,
+		Digest:       t.comparableDigest(g.Meta),
 		Heartbeat:    p.hello.Heartbeat,
 	}
 	if !m.Addr.IsValid() {
@@ -217,7 +227,7 @@ func (t memberTable) absent(g transport.Member) MemberStatus {
 		Heartbeat:    g.Heartbeat,
 		StateVersion: g.StateVersion,
 		Version:      g.Meta.Version,
-		Digest:       g.Meta.Digest,
+		Digest:       t.comparableDigest(g.Meta),
 	}
 	if by := t.peers.get(g.ID.String()).RemovedBy; by != "" {
 		m.Why = removedBy(by)

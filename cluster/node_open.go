@@ -126,7 +126,8 @@ func (n *Node) openPort(p storage.NodeMeta) (err error) {
 			Priority:     int32(self.Priority),
 			Witness:      self.Witness,
 			StateVersion: uint32(state.NewestLevel),
-			Level:        max(p.Level, uint32(state.BaseLevel)), // so both sides refuse a node before the previous release
+			// With at least BaseLevel, both sides refuse a node that is older than the previous release.
+			Level: max(p.Level, uint32(state.BaseLevel)),
 		},
 	})
 	if err != nil {

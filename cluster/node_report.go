@@ -50,8 +50,8 @@ type nodeReport struct {
 	abilities
 }
 
-// abilities are always sent, and never read. Without them, a node of release 1.9.0 would take this one
-// for far older, and wait seconds longer before a takeover.
+// abilities are always sent, and never read. A node of the previous release that misses them waits
+// seconds longer before a takeover, and neither asks for a sync nor hands the addresses back.
 type abilities struct {
 	HoldTime  bool `json:"prompt"`
 	HoldLimit bool `json:"hold_limit"`
@@ -189,7 +189,8 @@ func (r *reporter) build() nodeReport {
 	}
 	o.Applied, o.Leased, o.Timing = k.raft.AppliedIndex(), k.elector.Lease().Valid, k.elector.Timing()
 	o.Pace, o.Volunteers = k.elector.Pace(), r.self.volunteers(r.replica.view().Drained(k.id))
-	o.Suspends, o.Term = true, k.raft.CurrentTerm()
+	o.Suspends = true
+	o.Term = k.raft.CurrentTerm()
 	o.Unheard, o.Prospects, o.Refused = r.peers.survey(k)
 	if l := r.leaders.record.load().own; k.raft.State() == raft.Leader && l.Term > 0 {
 		l.AgoMS = time.Since(l.since).Milliseconds()

@@ -42,6 +42,7 @@ type testCluster struct {
 	preempt        time.Duration
 	log            *slog.Logger // of all nodes, if set
 	cannotFound    error        // of the nodes that start from now on
+	version        string       // of the nodes that start from now on
 	answer         func(context.Context, string) ([]byte, error)
 	salvage        func(*state.View, state.Command) ([]state.Op, error)
 	beforeTransfer func(context.Context, *Node) error                 // what a node does before it transfers the address, if set
@@ -123,7 +124,7 @@ func (c *testCluster) start(i int) *testNode {
 	cfg := Config{
 		Name: "shop", Key: c.key, Peers: c.peers, Self: c.peers[i].Addr, Node: fmt.Sprint("lb", i),
 		Dir: c.path(i), HeartbeatTimeout: c.hb, Preempt: c.preempt, Log: log, AnswerQuery: c.answer, Network: c.lan,
-		Salvage: c.salvage, CannotFound: c.cannotFound,
+		Salvage: c.salvage, CannotFound: c.cannotFound, Version: c.version,
 	}
 	var n *Node
 	if c.beforeTransfer != nil {

@@ -170,7 +170,7 @@ func TestFactsOfStrangers(t *testing.T) {
 		t.Errorf("%+v", h)
 	}
 	if h := (*holderStatusJSON)(nil).unpack(at); h != (HolderStatus{}) {
-		t.Errorf("an older version says %+v", h)
+		t.Errorf("a report without that part says %+v", h)
 	}
 }
 

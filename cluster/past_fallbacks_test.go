@@ -22,7 +22,7 @@ func TestAPeersPastFallbackIsDatedOnce(t *testing.T) {
 		{"unseen", 10, nodeReport{PastFallbacks: &pastFallbacks{1, 2000}}, at(8)},
 		{"the same in a late report", 13, nodeReport{PastFallbacks: &pastFallbacks{1, 3000}}, at(8)},
 		{"again", 20, nodeReport{PastFallbacks: &pastFallbacks{2, 1000}}, at(19)},
-		{"an older version is in fallback", 30, nodeReport{Fallback: &fallbackStatusJSON{}}, at(19)},
+		{"the other is in its first fallback", 30, nodeReport{Fallback: &fallbackStatusJSON{}}, at(19)},
 		{"and has left it", 31, nodeReport{}, at(30)},
 	} {
 		table.record(hello, step.report, at(step.now))

@@ -30,7 +30,7 @@ func TestUnsavedClientsAreTakenOnce(t *testing.T) {
 		}
 		u.receive(transport.Hello{}, bytes(visitOf(1)))
 		u.receive(transport.Hello{}, bytes(visitOf(2)))
-		u.receive(transport.Hello{}, nil) // of a node of the first version, or one that has nothing to say
+		u.receive(transport.Hello{}, nil) // of a node that has nothing to say
 		if got := u.consume(); !reflect.DeepEqual(got, visitOf(2)) {
 			t.Errorf("taken %v, want the latest", got)
 		}

@@ -46,9 +46,8 @@ type weather struct {
 	wipes   bool            // some who restart have lost their disk: they are new nodes, and the leader changes the members
 	same    bool            // who has lost its disk is taken for the one it was
 
-	retimes  int  // some node gets another timeout every so many ms; 0: never
-	released bool // the last node knows nothing of that
-	forgets  bool // a disk has the newest timeout alone
+	retimes int  // some node gets another timeout every so many ms; 0: never
+	forgets bool // a disk has the newest timeout alone
 
 	script func(*sim) // what happens; nil: sim.play draws it from the above
 }
@@ -128,14 +127,9 @@ func (s *sim) start(i int, found *raft.Configuration) {
 		}
 		return all
 	}
-	c.peers.report = func() nodeReport {
-		if s.knowsTiming(i) {
-			return nodeReport{Timing: c.elector.Timing()}
-		}
-		return nodeReport{}
-	}
+	c.peers.report = func() nodeReport { return nodeReport{Timing: c.elector.Timing()} }
 	c.peers.onReport = func(h transport.Hello, o nodeReport) bool {
-		return s.knowsTiming(i) && o.Timing != nil && c.elector.RecordTiming(h, *o.Timing)
+		return o.Timing != nil && c.elector.RecordTiming(h, *o.Timing)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &simNode{core: c, host: host, stop: cancel, done: make(chan struct{})}

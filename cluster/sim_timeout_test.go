@@ -18,9 +18,6 @@ type simTimeout struct {
 	silence            time.Duration
 }
 
-// knowsTiming reports whether a node can change its timeout while it runs.
-func (s *sim) knowsTiming(i int) bool { return !s.w.released || i != simNodes-1 }
-
 // beginTimeout begins a process as Open does, and returns for how long it is silent.
 func (s *sim) beginTimeout(i int) time.Duration {
 	h := &s.hb[i]
@@ -49,10 +46,8 @@ func (s *sim) forgetTimeout(i int) {
 // begins with it.
 func (s *sim) retime(i int, hb time.Duration) {
 	h := &s.hb[i]
-	if s.nodes[i] == nil || !s.knowsTiming(i) {
-		if s.nodes[i] == nil {
-			h.now = hb
-		}
+	if s.nodes[i] == nil {
+		h.now = hb
 		return
 	}
 	s.retimed++
@@ -67,7 +62,7 @@ func (s *sim) retime(i int, hb time.Duration) {
 }
 
 // TestSimTimeouts: nodes change their heartbeat timeout one by one, between 100 ms and a second,
-// under all faults. There are never two leases, nor with a node that can not change.
+// under all faults. There are never two leases.
 func TestSimTimeouts(t *testing.T) {
 	tier.NotQuick(t, tier.Heavy)
 	for _, w := range []struct {
@@ -79,7 +74,6 @@ func TestSimTimeouts(t *testing.T) {
 		{weather{name: "released", signal: "released"}, false},
 		{weather{name: "often", signal: "gone", retimes: 100}, false},
 		{weather{name: "longest lease", retimes: 100, storm: 100, tune: func(e *election.State) { e.TestFullLease = true }}, false},
-		{weather{name: "with a node of the released version", signal: "gone", released: true}, false},
 		{weather{name: "a shorter time at once", retimes: 100, tune: func(e *election.State) { e.TestForgetful = true; e.TestFullLease = true }}, true},
 		{weather{name: "the disk has the newest time alone", retimes: 100, storm: 100, forgets: true, tune: func(e *election.State) { e.TestFullLease = true }}, true},
 	} {
@@ -88,7 +82,7 @@ func TestSimTimeouts(t *testing.T) {
 			w.dur *= 2
 		}
 		t.Run(w.name, func(t *testing.T) {
-			longIf(t, w.name != "often" && !w.released)
+			longIf(t, w.name != "often")
 			t.Parallel()
 			for range searches {
 				a := trial(t, w.weather)

@@ -17,10 +17,14 @@ import (
 )
 
 // The state level rises when every member and listed node is alive and reports support for the new
-// level; an unreachable node might come back with an older version. The leader then waits a day,
-// see levelDelayClock, unless an operator calls RaiseLevel. Afterwards a version
-// without support for the level is refused at the handshake, and refuses to start on metadata that
-// records it.
+// level; an unreachable node might come back with the previous version. The leader then waits a day,
+// see levelDelayClock, unless an operator calls RaiseLevel. Afterwards a version without support for
+// the level is refused at the handshake, and refuses to start on metadata that records it.
+//
+// A state below state.BaseLevel waits for nobody, see withBaseLevel.
+
+// raiseRetry is how long the leader waits after it has failed to raise the level.
+const raiseRetry = time.Minute
 
 // levelRaiser raises the state level, and records it on this node.
 type levelRaiser struct {
@@ -36,7 +40,30 @@ type levelRaiser struct {
 	log       *slog.Logger
 
 	delay guarded[levelDelayClock]
+
+	// The last failure of raiseIfDue, which alone uses these fields.
+	failedAt time.Time
+	failure  string
 }
+
+// withBaseLevel makes c raise a state that is below state.BaseLevel, before its other operations. A
+// node of the previous release refuses an operation that is newer than the state's level. This program
+// applies it, so their states would diverge. c must begin with a state.Request.
+func (l *levelRaiser) withBaseLevel(c state.Command) state.Command {
+	// The metadata has the level before the log is replayed.
+	known := max(l.replica.fsm.machine.View().Level(), l.persisted())
+	if known >= state.BaseLevel || len(c.Ops) == 1 {
+		return c
+	}
+	if own, raises := c.Ops[1].(state.SetLevel); raises && own.Level >= state.BaseLevel {
+		return c
+	}
+	c.Ops = slices.Insert(slices.Clone(c.Ops), 1, state.Op(state.SetLevel{Level: state.BaseLevel}))
+	return c
+}
+
+// persisted returns the state level in this node's metadata.
+func (l *levelRaiser) persisted() state.Level { return state.Level(l.store.Meta.Load().Level) }
 
 // peerVersion is the newest state level that another node supports.
 type peerVersion struct {
@@ -112,12 +139,18 @@ func (l *levelRaiser) raiseIfDue(ctx context.Context, c *raftCore) {
 		return
 	}
 	to, _ := commonLevel(l.peerVersions(c), state.NewestLevel)
-	if to <= state.BaseLevel || l.delay.load().left() > 0 {
+	if to <= state.BaseLevel || l.delay.load().left() > 0 || time.Since(l.failedAt) < raiseRetry {
 		return
 	}
-	if err := l.proposeLevel(ctx, "leader "+l.peerList.Load().self.Addr.Addr().String(), to); err != nil {
-		l.log.Warn("raising the state level failed", "level", v.Level(), "err", err)
+	err := l.proposeLevel(ctx, "leader "+l.peerList.Load().self.Addr.Addr().String(), to)
+	if err == nil {
+		return
 	}
+	if err.Error() != l.failure {
+		l.log.Warn("raising the state level failed", "level", v.Level(), "retry", raiseRetry, "err", err)
+	}
+	l.failedAt = time.Now()
+	l.failure = err.Error()
 }
 
 func (l *levelRaiser) proposeLevel(ctx context.Context, by string, to state.Level) error {
@@ -153,6 +186,13 @@ func (n *Node) RaiseLevel(ctx context.Context, by string) (state.Level, error) {
 	if to <= state.BaseLevel {
 		return now, fmt.Errorf("the state stays at level %d until all nodes know a newer one: %s", now, strings.Join(waits, ", "))
 	}
+	// A node that lags may not have seen the raise yet, and must not repeat Config.WithRaise.
+	if _, err := n.Propose(ctx, state.Command{}); err != nil {
+		return now, err
+	}
+	if now = n.View().Level(); now >= to {
+		return now, nil
+	}
 	return to, n.level.proposeLevel(ctx, by, to)
 }
 
@@ -160,14 +200,19 @@ func (n *Node) RaiseLevel(ctx context.Context, by string) (state.Level, error) {
 // metadata, for whichever version starts next.
 func (l *levelRaiser) persist() {
 	level := uint32(l.replica.view().Level())
-	if l.mux.Hello().Level >= level {
+	if l.store.Meta.Load().Level >= level {
 		return
 	}
-	if err := l.store.Meta.Update(func(p *storage.NodeMeta) { p.Level = max(p.Level, level) }); err != nil {
+	err := l.store.Meta.Update(func(p *storage.NodeMeta) {
+		p.Level = level
+		p.LevelKnown = 0 // the next level has a delay of its own
+	})
+	if err != nil {
 		warnUnsaved(l.log, err)
 		return // leaderLoop tries again
 	}
-	l.mux.UpdateHello(func(h *transport.Hello) { h.Level = level })
+	l.delay.store(levelDelayClock{})
+	l.mux.UpdateHello(func(h *transport.Hello) { h.Level = max(h.Level, level) })
 }
 
 // checkLevel returns an error if this program does not know the state level that is in use.
@@ -194,7 +239,7 @@ func (l *levelRaiser) describe(c *raftCore, s *LevelStatus) {
 	}
 	var to state.Level
 	to, s.Waits = commonLevel(l.peerVersions(c), state.NewestLevel)
-	if to > s.Now {
+	if to > state.BaseLevel {
 		s.Next, s.Delay = to, int64(l.delay.load().left().Seconds())
 	}
 }
@@ -219,15 +264,15 @@ type levelDelayClock struct {
 }
 
 // advance updates the clock from the nodes' current versions.
-func (c *levelDelayClock) advance(now time.Time, all []peerVersion, level state.Level) {
+func (c *levelDelayClock) advance(now time.Time, all []peerVersion) {
 	for _, k := range all {
-		if k.heard && k.knows <= level {
+		if k.heard && k.knows <= state.BaseLevel {
 			*c = levelDelayClock{}
 			return
 		}
 	}
 	to, _ := commonLevel(all, state.NewestLevel)
-	if to <= level {
+	if to <= state.BaseLevel {
 		c.last = time.Time{}
 		return
 	}
@@ -243,19 +288,15 @@ func (c levelDelayClock) left() time.Duration { return max(levelDelay-c.total, 0
 // updateDelay advances the clock of the delay before the next state level, and persists it
 // periodically.
 func (l *levelRaiser) updateDelay(c *raftCore, now time.Time) {
-	level := l.replica.view().Level()
-	saved := l.store.Meta.Load().LevelKnown
-	if level >= state.NewestLevel && saved == 0 {
+	if l.persisted() != state.BaseLevel { // below it, the saved time is the delay of an earlier level
 		return
 	}
+	saved := l.store.Meta.Load().LevelKnown
 	clock := l.delay.load() // only this goroutine changes the clock, so no update is lost
 	if clock == (levelDelayClock{}) {
 		clock.total = saved // continue from the time that the previous process had counted
 	}
-	clock.advance(now, l.peerVersions(c), level)
-	if level >= state.NewestLevel {
-		clock = levelDelayClock{}
-	}
+	clock.advance(now, l.peerVersions(c))
 	l.delay.store(clock)
 	if clock.total < saved || clock.total >= saved+levelDelaySaveInterval {
 		warnUnsaved(l.log, l.store.Meta.Update(func(m *storage.NodeMeta) { m.LevelKnown = clock.total }))

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -42,15 +43,15 @@ func TestLevelThatAllKnow(t *testing.T) {
 func TestNodesOfOneNameAreDistinguished(t *testing.T) {
 	at := func(s string) netip.AddrPort { return netip.MustParseAddrPort(s) }
 	_, waits := commonLevel(disambiguate([]peerVersion{
-		{name: "vm", heard: true, knows: 1, at: at("10.0.0.12:7951")},
-		{name: "vm", heard: true, knows: 1, at: at("10.0.0.13:7951")},
-		{name: "lb4", heard: true, knows: 1, at: at("10.0.0.14:7951")},
+		{name: "vm", heard: true, knows: 11, at: at("10.0.0.12:7951")},
+		{name: "vm", heard: true, knows: 11, at: at("10.0.0.13:7951")},
+		{name: "lb4", heard: true, knows: 11, at: at("10.0.0.14:7951")},
 		{name: "lb1", at: at("10.0.0.15:7951")},
 		{name: "10.0.0.16:7951", at: at("10.0.0.16:7951")},
 		{name: "10.0.0.16:7951", at: at("10.0.0.16:7951")},
-	}, "lb1"), 2)
+	}, "lb1"), 12)
 	want := []string{
-		"vm (10.0.0.12:7951) knows up to 1", "vm (10.0.0.13:7951) knows up to 1", "lb4 knows up to 1",
+		"vm (10.0.0.12:7951) knows up to 11", "vm (10.0.0.13:7951) knows up to 11", "lb4 knows up to 11",
 		"lb1 (10.0.0.15:7951) is not heard of", "10.0.0.16:7951 is not heard of", "10.0.0.16:7951 is not heard of",
 	}
 	if !slices.Equal(waits, want) {
@@ -79,7 +80,7 @@ func TestLevelRisesWhenAllAreThere(t *testing.T) {
 		<-b.Joined()
 		c.proposeFirstSettings(a)
 		time.Sleep(2 * reportInterval)
-		if s := a.Status().Level; s.Now != 1 || len(s.Waits) != 1 || !strings.Contains(s.Waits[0], "is not heard of") {
+		if s := a.Status().Level; s.Now != state.BaseLevel || len(s.Waits) != 1 || !strings.Contains(s.Waits[0], "is not heard of") {
 			t.Errorf("while one is away: got %+v", s)
 		}
 		last := c.start(2)
@@ -96,13 +97,13 @@ func TestLevelRisesWhenAllAreThere(t *testing.T) {
 			}
 		}
 		old := b.mux.Hello()
-		old.StateVersion, old.Level = 1, 0
+		old.StateVersion, old.Level = uint32(state.BaseLevel), uint32(state.BaseLevel)
 		r := a.mux.Hello().CheckCompatible(old)
-		if want := fmt.Sprintf("state level %d is in use, lb1 knows up to 1: install a newer version there", state.NewestLevel); r == nil || r.Reason != transport.OtherVersion || r.Detail != want {
+		if want := fmt.Sprintf("state level %d is in use, lb1 knows up to %d: install a newer version there", state.NewestLevel, state.BaseLevel); r == nil || r.Reason != transport.OtherVersion || r.Detail != want {
 			t.Errorf("an old program: got %v, want %s", r, want)
 		}
 		c.kill(2)
-		// A program from before, on the disk of one that has seen level 2.
+		// This program, on the disk of a later one that has raised the level.
 		name := filepath.Join(c.path(2), "cluster", storage.NodeMetaName)
 		var p storage.NodeMeta
 		text, err := os.ReadFile(name)
@@ -174,7 +175,7 @@ func TestLevelDelayCounts(t *testing.T) {
 		{levelDelay, peers(true, state.NewestLevel), 0},
 	} {
 		now = now.Add(step.after)
-		c.advance(now, step.all, state.NewestLevel-1)
+		c.advance(now, step.all)
 		if got := c.left(); got != step.want {
 			t.Errorf("step %d: %v left, want %v", i, got, step.want)
 		}
@@ -190,10 +191,6 @@ func TestLevelWaitsForTheOperator(t *testing.T) {
 		<-a.Joined()
 		<-b.Joined()
 		c.proposeFirstSettings(a)
-		r, err := a.Propose(t.Context(), state.Command{Ops: []state.Op{state.SetLevel{Level: state.NewestLevel - 1}}})
-		if err = errors.Join(err, r.Err); err != nil {
-			t.Fatal(err)
-		}
 		if _, err := b.RaiseLevel(t.Context(), "operator"); err == nil || !strings.Contains(err.Error(), "is not heard of") {
 			t.Errorf("while one is away: got %v", err)
 		}
@@ -210,6 +207,64 @@ func TestLevelWaitsForTheOperator(t *testing.T) {
 		}
 		for _, n := range []*testNode{a, b, last} {
 			await(t, "the newest level", 5*time.Second, func() bool { return n.Status().Level.Now == state.NewestLevel })
+		}
+	})
+}
+
+// The previous release would refuse the timestamp at a lower level, and with it the whole command.
+func TestFirstCommandRaisesAnOldState(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		n := c.nodes[c.form()]
+		must(t, n.store.Meta.Update(func(m *storage.NodeMeta) { m.LevelKnown = levelDelay })) // counted for an earlier level
+		for i, want := range [][]state.Op{{state.SetLevel{Level: state.BaseLevel}, permit(0).Ops[0]}, {permit(1).Ops[0]}} {
+			r, err := n.Propose(t.Context(), state.Command{Ops: append(permit(i).Ops, state.Timestamp{Wall: 1})})
+			must(t, errors.Join(err, r.Err))
+			if got := n.View().Changes()[i].Ops(); fmt.Sprint(got) != fmt.Sprint(want) {
+				t.Errorf("command %d: got %v, want %v", i, got, want)
+			}
+		}
+		c.proposeFirstSettings(n)
+		time.Sleep(5 * time.Second)
+		if s := n.Status().Level; s.Now != state.BaseLevel || s.Delay < 86000 {
+			t.Errorf("got %+v, want level %d for another day", s, state.BaseLevel)
+		}
+		if got := n.level.persisted(); got != state.BaseLevel {
+			t.Errorf("the metadata has level %d, want %d", got, state.BaseLevel)
+		}
+	})
+}
+
+func TestFailedRaiseIsRetriedAndLoggedOnce(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		var log testLog
+		var calls atomic.Int32
+		c.log = slog.New(slog.NewTextHandler(&log, nil))
+		c.opened = func(_ int, n *Node) {
+			must(t, n.store.Meta.Update(func(m *storage.NodeMeta) {
+				m.Level = uint32(state.BaseLevel)
+				m.LevelKnown = levelDelay
+			}))
+			n.level.withRaise = func() ([]state.Op, error) {
+				if calls.Add(1) < 3 {
+					return nil, errors.New("the file is unreadable")
+				}
+				return permit(7).Ops, nil
+			}
+		}
+		n := c.nodes[c.form()]
+		c.proposeFirstSettings(n)
+		time.Sleep(raiseRetry * 3 / 2)
+		if got := strings.Count(log.String(), "the file is unreadable"); got != 1 || calls.Load() != 2 {
+			t.Errorf("got %d warnings for %d attempts, want 1 for 2", got, calls.Load())
+		}
+		time.Sleep(3 * raiseRetry)
+		if to, err := n.RaiseLevel(t.Context(), "operator"); to != state.NewestLevel || err != nil {
+			t.Errorf("at the newest level: got %d, %v", to, err)
+		}
+		if got := entries(n); len(got) != 1 || calls.Load() != 3 {
+			t.Errorf("got the entries %v after %d attempts, want one after 3", got, calls.Load())
 		}
 	})
 }

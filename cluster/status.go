@@ -123,10 +123,11 @@ func (n *Node) Status() NodeStatus {
 	}
 	s.NotMemberReason = n.notMemberReason(s.Self, servers)
 	s.Members = memberTable{
-		status: s,
-		self:   n.ownRecord(),
-		peers:  n.peers,
-		view:   view,
+		status:  s,
+		self:    n.ownRecord(),
+		peers:   n.peers,
+		view:    view,
+		version: n.cfg.Version,
 	}.rows(servers, n.gossip.Members())
 	for _, m := range s.Members {
 		if m.isVoter() {

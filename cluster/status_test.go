@@ -108,3 +108,22 @@ func judgeLine(t *testing.T, s string) {
 		t.Errorf("%s", strings.TrimSpace(s))
 	}
 }
+
+func TestDigestsAreComparedOnlyWithinAVersion(t *testing.T) {
+	racedetector.BubbleOrSkip(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.opened = func(i int, n *Node) { n.SetDigest(uint64(i + 1)) }
+		for i, version := range []string{"2.0.0", "2.0.0", "1.9.0"} {
+			c.version = version
+			c.start(i)
+		}
+		await(t, "three voters", 10*time.Second, c.members(3))
+		time.Sleep(10 * time.Second) // for gossip
+		for name, want := range map[string]uint64{"lb0": 1, "lb1": 2, "lb2": 0} {
+			m, err := c.nodes[0].Status().Find(name)
+			if err != nil || m.Version == "" || m.Digest != want {
+				t.Errorf("%s: got digest %d of version %q, %v, want %d", name, m.Digest, m.Version, err, want)
+			}
+		}
+	})
+}

@@ -13,8 +13,7 @@ import (
 // The functions in this file are pure: nodes with the same reports reach the same decision.
 type Capacity struct {
 	// All means every address that the node knows of, whatever their number: configuration files
-	// differ while an address is rolled out node by node. The oldest versions report no number, only
-	// this field.
+	// differ while an address is rolled out node by node.
 	All bool
 	// Addresses is how many addresses the node could hold. Comparisons ignore it if All is set.
 	Addresses int

@@ -2,7 +2,7 @@ package election
 
 import "testing"
 
-// The texts are literals, because released versions send them and decide by them.
+// The texts are literals, because the previous release sends them and decides by them.
 func TestReleasedReasonsKeepTheirTextsAndKinds(t *testing.T) {
 	const detour = "transfer: the leader does not reach a possible holder"
 	for _, c := range []struct {

@@ -5,7 +5,7 @@ import "testing"
 // TestWhoHoldsTheAddresses: they are with the node that can hold most, and leave it
 // only for one that can hold more.
 func TestWhoHoldsTheAddresses(t *testing.T) {
-	all, old := Capacity{All: true, Addresses: 2}, Capacity{All: true} // an older version says no more
+	all, uncounted := Capacity{All: true, Addresses: 2}, Capacity{All: true}
 	one, none := Capacity{Addresses: 1}, Capacity{}
 	for _, c := range []struct {
 		name string
@@ -14,8 +14,8 @@ func TestWhoHoldsTheAddresses(t *testing.T) {
 		want bool
 	}{
 		{"both can hold all", TransferCriteria{Own: all}, all, false},
-		{"another version can, too", TransferCriteria{Own: all}, old, false},
-		{"and the other way round", TransferCriteria{Own: old}, all, false},
+		{"another node can, too", TransferCriteria{Own: all}, uncounted, false},
+		{"and the other way round", TransferCriteria{Own: uncounted}, all, false},
 		{"another file has more of them", TransferCriteria{Own: all}, Capacity{All: true, Addresses: 3}, false},
 		{"one network is dark here", TransferCriteria{Own: one}, all, true},
 		{"it is dark everywhere", TransferCriteria{Own: one}, one, false},
@@ -29,7 +29,7 @@ func TestWhoHoldsTheAddresses(t *testing.T) {
 		{"drained lately", TransferCriteria{Own: all, MustMove: true, InCooldown: true}, all, true},
 		{"drained lately, and the other can hold more", TransferCriteria{Own: one, MustMove: true, InCooldown: true}, all, true},
 		{"drained, and nothing anywhere", TransferCriteria{MustMove: true}, none, false},
-		{"an older version can hold more", TransferCriteria{Own: one}, old, true},
+		{"all is more, whatever the number", TransferCriteria{Own: one}, uncounted, true},
 		{"drained, alone", TransferCriteria{Own: all, MustMove: true}, none, false},
 	} {
 		if got := c.s.Prefers(c.to); got != c.want {

@@ -65,9 +65,6 @@ func TestHelloOfLaterVersionIsRead(t *testing.T) {
 func TestHelloCutShortIsRefused(t *testing.T) {
 	b := testHello(1).appendTo(nil)
 	for n := range b {
-		if n == len(b)-4 {
-			continue // as the first version says it
-		}
 		if h, err := decodeHello(b[:n]); err == nil {
 			t.Errorf("%d of %d bytes: got %+v", n, len(b), h)
 		}
