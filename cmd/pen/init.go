@@ -7,6 +7,8 @@ import (
 	"io"
 	"os"
 
+	"golang.org/x/term"
+
 	"pen/internal/admin/firststart"
 	"pen/internal/daemon"
 )
@@ -14,7 +16,7 @@ import (
 // initialize writes the first configuration file. It prompts only if standard input is a terminal.
 func initialize(ctx context.Context, args []string) int {
 	var in io.Reader
-	if isTerminal(os.Stdin) {
+	if term.IsTerminal(int(os.Stdin.Fd())) {
 		in = os.Stdin
 	}
 	err := firststart.Run(ctx, firststart.Config{Args: args, In: in, Out: os.Stdout, Check: daemon.Check})
@@ -26,14 +28,4 @@ func initialize(ctx context.Context, args []string) int {
 		return misuse
 	}
 	return failed
-}
-
-// isTerminal reports whether f is a character device other than the null device.
-func isTerminal(f *os.File) bool {
-	info, err := f.Stat()
-	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
-		return false
-	}
-	null, err := os.Stat(os.DevNull)
-	return err != nil || !os.SameFile(info, null)
 }

@@ -38,7 +38,7 @@ func (r *request) printBackup(ctx context.Context, stdout, stderr io.Writer) int
 	}
 	backup, err := base64.StdEncoding.AppendDecode(nil, reply)
 	if err != nil || len(backup) == 0 {
-		fmt.Fprintf(stderr, "%spenctl: this pen is too old to send a backup; name a file instead\n", reply)
+		fmt.Fprintf(stderr, "%spenctl: the reply is not a backup\n", reply)
 		return refused
 	}
 	if _, err := stdout.Write(backup); err != nil {

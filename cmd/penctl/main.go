@@ -22,6 +22,7 @@ import (
 	"pen/internal/admin/control"
 	"pen/internal/base/buildinfo"
 	"pen/internal/base/notice"
+	"pen/internal/base/plaintext"
 	"pen/internal/host/instance"
 )
 
@@ -190,7 +191,8 @@ type request struct {
 
 func parse(args []string, preset string) (*request, error) {
 	r := &request{Client: control.Client{Notices: new(notice.List)}}
-	r.Token = strings.TrimSpace(os.Getenv("PENCTL_TOKEN")) // not an option, which would show in ps
+	// The token is not an option, which would show in ps. It is often the contents of a file.
+	r.Token = strings.TrimSpace(plaintext.Of([]byte(os.Getenv("PENCTL_TOKEN"))))
 	flags := flag.NewFlagSet("penctl", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.Usage = func() {}

@@ -16,10 +16,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
 	"pen/internal/admin/control"
 	"pen/internal/base/notice"
+	"pen/internal/base/textfmt"
 	"pen/internal/config"
 )
 
@@ -205,18 +205,6 @@ func (r *request) printEscaped(ctx context.Context, w io.Writer) (ok bool, err e
 	if err != nil {
 		return false, err
 	}
-	_, err = io.WriteString(w, escapeControls(string(reply)))
+	_, err = io.WriteString(w, textfmt.EscapeControls(strings.ReplaceAll(string(reply), "\r\n", "\n")))
 	return !control.Refused(reply), err
-}
-
-func escapeControls(text string) string {
-	var b strings.Builder
-	for _, c := range strings.ReplaceAll(text, "\r\n", "\n") {
-		if unicode.IsGraphic(c) || c == '\n' || c == '\t' {
-			b.WriteRune(c)
-		} else {
-			b.WriteString(strings.Trim(strconv.QuoteRune(c), "'"))
-		}
-	}
-	return b.String()
 }

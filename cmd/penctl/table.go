@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -34,29 +33,17 @@ var tables = map[string]func(w io.Writer, reply object, now time.Time) bool{
 	"services": serviceTable,
 }
 
-// isTerminal reports whether a person reads what is written there.
-func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
-}
-
 // printTable prints the reply as a table, or as it comes where there is none.
 func (r *request) printTable(ctx context.Context, w io.Writer) (ok bool, err error) {
 	draw := tables[command(r.words)]
 	if draw == nil {
 		return r.printText(ctx, w)
 	}
-	var reply []byte
-	if words := strings.Fields(strings.Join(r.words, " ")); len(words) == 2 && words[0] == "acl" { // people want the hits, too
-		reply, err = r.Ask(ctx, "acl", words[1], "hits")
+	words := r.words
+	if f := strings.Fields(strings.Join(words, " ")); len(f) == 2 && f[0] == "acl" { // people want the hits, too
+		words = []string{"acl", f[1], "hits"}
 	}
-	if err == nil && len(reply) == 0 { // an older pen has no answer to that
-		reply, err = r.Ask(ctx, r.words...)
-	}
+	reply, err := r.Ask(ctx, words...)
 	if err != nil {
 		return false, err
 	}

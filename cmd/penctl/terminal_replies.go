@@ -78,7 +78,7 @@ func readableBackupReply(reply string) string {
 	return strings.Replace(reply, "a node that stood alone", "a standalone node", 1)
 }
 
-// readableStatus returns a page of top in place of the HTML, unless pen is too old for that.
+// readableStatus returns a page of top in place of the HTML, unless pen has no facts, as the original.
 func (r *request) readableStatus(ctx context.Context, reply string, columns int) string {
 	if control.Refused([]byte(reply)) {
 		return reply

@@ -135,7 +135,7 @@ func TestOnlyATerminalGetsRewordedReplies(t *testing.T) {
 		"status":       `(?s)up \(no check\) +7 .*\n    failed 3 s ago: .*\n      .*and its end\n`,
 		"doctr":        `^error: unknown command "doctr", did you mean "doctor"`,
 		"tpo":          `did you mean "top"`,
-		"bans":         `^do_cmd: `, // an older pen
+		"bans":         `^do_cmd: `, // the original pen
 		"reload check": `^\+ sticky off\nnothing was done\n$`,
 		"servers":      `(?s)up \(no check\) +7 .*figures of pen1, which holds`,
 	} {

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"pen/internal/admin/facts"
+	"pen/internal/base/textfmt"
 )
 
 // topServers returns the table of a service's servers, for a screen of that width; 0: no screen. Where
@@ -82,24 +83,5 @@ func align(rows [][]string, columns, width int) (lines []string, fits bool) {
 	return lines, fits
 }
 
-// wrap breaks the lines that are longer than width, at a blank if there is one.
-func wrap(text string, width int) string {
-	const indent = "      "
-	if width <= 2*len(indent) {
-		return text
-	}
-	var b strings.Builder
-	for line := range strings.Lines(text) {
-		for line = strings.TrimSuffix(line, "\n"); utf8.RuneCountInString(line) > width; {
-			runes := []rune(line)
-			first := string(runes[:width])
-			if blank := strings.LastIndex(first+string(runes[width]), " "); blank > len(indent) {
-				first = first[:blank]
-			}
-			b.WriteString(first + "\n")
-			line = indent + strings.TrimLeft(string(runes)[len(first):], " ")
-		}
-		b.WriteString(line + "\n")
-	}
-	return b.String()
-}
+// wrap fits text to a screen of that width; 0: no screen.
+func wrap(text string, width int) string { return textfmt.Wrap(text, width, "      ") }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"pen/internal/base/textfmt"
 )
 
 // noteFiles are the source of the reference, the manual pages and `help WORD`, with one file for
@@ -163,11 +165,4 @@ func tableAsList(table string) []string {
 }
 
 // wrap breaks a line at 100 columns, and begins the further lines with indent.
-func wrap(line, indent string) string {
-	const width = 100
-	end := strings.LastIndex(line[:min(len(line), width+1)], " ")
-	if len(line) <= width || end <= len(indent) {
-		return line + "\n"
-	}
-	return line[:end] + "\n" + wrap(indent+line[end+1:], indent)
-}
+func wrap(line, indent string) string { return textfmt.Wrap(line, 100, indent) }

@@ -58,3 +58,33 @@ func TestLists(t *testing.T) {
 		}
 	}
 }
+
+func TestEscapeControls(t *testing.T) {
+	for in, want := range map[string]string{
+		"a \"é\" \\\t\n": "a \"é\" \\\t\n",
+		"\x1b[2J\r":      `\x1b[2J\r`,
+		"\u202e\u00a0":   `\u202e\u00a0`,
+		"\xff\ufffd":     `\xff` + "\ufffd",
+	} {
+		if got := EscapeControls(in); got != want {
+			t.Errorf("%q: got %q, want %q", in, got, want)
+		}
+	}
+}
+
+func TestWrap(t *testing.T) {
+	for _, c := range []struct {
+		text  string
+		width int
+		want  string
+	}{
+		{"één twéé", 8, "één twéé\n"},
+		{"one twos three\nfour\n", 8, "one twos\n  three\nfour\n"},
+		{"abcdefghijklmno", 8, "abcdefgh\n  ijklmn\n  o\n"},
+		{"one two three", 0, "one two three"},
+	} {
+		if got := Wrap(c.text, c.width, "  "); got != c.want {
+			t.Errorf("%q at %d: got %q, want %q", c.text, c.width, got, c.want)
+		}
+	}
+}
