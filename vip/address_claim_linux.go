@@ -64,16 +64,7 @@ func (v *VIP) releaseClaims() {
 	v.claims.keepOnly(nil)
 }
 
-// withoutRunning returns the addresses that no running pen process on this machine has. Older
-// versions make no addressClaims, so their addresses are found in their fence tables.
+// withoutRunning returns the addresses that no running pen process on this machine has claimed.
 func withoutRunning(addresses []Address) []Address {
-	var fenced []netip.Addr
-	for _, t := range listFenceTables() {
-		if isClaimed(t.name) {
-			fenced = append(fenced, t.addrs...)
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(addresses), func(a Address) bool {
-		return slices.Contains(fenced, a.Prefix.Addr()) || isBound(claimAddr(a.Prefix.Addr()))
-	})
+	return slices.DeleteFunc(slices.Clone(addresses), func(a Address) bool { return isBound(claimAddr(a.Prefix.Addr())) })
 }

@@ -13,7 +13,7 @@ import (
 const proto = 'p'
 
 // isOurs reports whether a pen process added the address. If the address has no IFA_PROTO, it goes by
-// the label suffix ":pen" that releases up to 1.2 give, or by the unusual form: a deprecated address
+// the label suffix ":pen" of early releases, or by the unusual form: a deprecated address
 // without a subnet and with a short lifetime.
 func (k kernelAddr) isOurs() bool {
 	if k.Proto != 0 {

@@ -163,9 +163,9 @@ func (f *fence) droppedBy(r *nftables.Rule) (netip.Addr, bool) {
 	tail := steps[len(steps)-3:] // a fence rule ends with a comparison, a set lookup and a drop
 	match, isMatch := tail[0].(*expr.Cmp)
 	unless, isLookup := tail[1].(*expr.Lookup)
-	// "pass4" and "pass6" are the names of the sets of versions up to 1.4.0. Ours cannot have these
-	// names, because their flags differ: a ruleset that was saved with those versions would not load
-	// over our tables.
+	// "pass4" and "pass6" are the names of the sets in rulesets that were saved with early releases.
+	// Ours cannot have these names, because their flags differ: such a ruleset would not load over our
+	// tables.
 	passSets := []string{f.pass4.Name, f.pass6.Name, "pass4", "pass6"}
 	if !isMatch || !isLookup || !unless.Invert || !slices.Contains(passSets, unless.SetName) {
 		return netip.Addr{}, false

@@ -75,7 +75,7 @@ func (h *Handler) whyNeeded(ctx context.Context, node string) (name, why string,
 		return "", "", err
 	}
 	var load nodeLoad
-	if m.Alive && h.queryJSON(ctx, m.ID.String(), askLoad, &load) != nil { // an older version, perhaps
+	if m.Alive && h.queryJSON(ctx, m.ID.String(), askLoad, &load) != nil { // its last report has to do
 		load = nodeLoad{Holds: m.Holding, Draining: m.Draining, Left: m.ConnectionsLeft}
 	}
 	return s.nameOf(&m), s.stillNeeded(&m, load, h.Local().HasHolder()), nil

@@ -12,11 +12,11 @@ import (
 
 func TestADrainAndItsObstacleAreShown(t *testing.T) {
 	s := three()
-	s.Members[0].MoveObstacle = "pen2: it runs an older version"
+	s.Members[0].MoveObstacle = "pen2: it does not answer"
 	s.Members[2].Draining, s.Members[2].ConnectionsLeft = true, 37
 	s.Members[2].MoveObstacle = "from its time as the holder"
 	table := tableOf(t, s)
-	for _, want := range []string{"\na planned move would reset connections: pen2: it runs an older version\n", "pen3   voter  draining, 37 connections left  10.0.0.13"} {
+	for _, want := range []string{"\na planned move would reset connections: pen2: it does not answer\n", "pen3   voter  draining, 37 connections left  10.0.0.13"} {
 		if !strings.Contains(table, want) {
 			t.Errorf("no %q in:\n%s", want, table)
 		}

@@ -47,7 +47,7 @@ const (
 // order from before do not count.
 func fingerprint(s state.ACME) string {
 	text := fmt.Appendf(nil, "%q %q %q", s.Directory(), s.Account, s.CAFile)
-	// Without these settings the sum must equal what nodes below state level 7 compute.
+	// The sum is stored, so optional settings must not change it while they are unset.
 	if s.DNS != (state.DNSProvider{}) || s.EABFile != "" {
 		text = fmt.Appendf(text, " %q %q %q %d %q", s.DNS, s.DNSKeyFile, s.DNSDomains, s.DNSDelay, s.EABFile)
 	}

@@ -9,11 +9,9 @@ import (
 	"pen/cluster"
 )
 
-const (
-	// sharedFaultTime is how long the other nodes get to report the same fault. A certificate expires on
-	// all of them at once, and a move would gain nothing.
-	sharedFaultTime = 3 * time.Second
-)
+// sharedFaultTime is how long the other nodes get to report the same fault. A certificate expires on
+// all of them at once, and a move would gain nothing.
+const sharedFaultTime = 3 * time.Second
 
 // serviceFaults is what keeps some services of this node from working. It never keeps the node from
 // holding the addresses, since the other services need them.
@@ -77,8 +75,8 @@ func (o *Owner) serviceFailures() []string {
 	return strings.Split(err.Error(), "\n")
 }
 
-// anotherServesMore reports whether another node could take this
-// node's clients, and has fewer service faults.
+// anotherServesMore reports whether another node could take this node's clients, and has fewer service
+// faults.
 func (o *Owner) anotherServesMore() bool {
 	if time.Since(o.services.roseAt) < sharedFaultTime {
 		return false

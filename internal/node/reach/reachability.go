@@ -13,7 +13,7 @@ import (
 type reachability struct {
 	Reached   []string `json:"reached,omitempty"`   // services of which a server answered
 	Took      []int    `json:"took,omitempty"`      // for each of Reached, the milliseconds until the answer
-	Servers   []int    `json:"servers,omitempty"`   // for each of Reached, the server that answered; older nodes omit it
+	Servers   []int    `json:"servers,omitempty"`   // for each of Reached, the server that answered
 	Unreached []string `json:"unreached,omitempty"` // services of which none did
 }
 

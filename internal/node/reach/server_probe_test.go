@@ -111,7 +111,7 @@ func TestAServerThatIsOutIsNoGain(t *testing.T) {
 		"taken out":                 {[]int{1}, lacksDB, false},
 		"removed":                   {[]int{2}, lacksDB, false},
 		"malformed":                 {[]int{-1}, lacksDB, false},
-		"from an older node":        {nil, lacksDB, true},
+		"without the servers":       {nil, lacksDB, true},
 		"a move for another reason": {[]int{1}, reachability{Reached: []string{"db"}, Unreached: []string{"web"}}, true},
 		"the holder serves nothing": {[]int{1}, reachability{Unreached: []string{"db"}}, true},
 	} {

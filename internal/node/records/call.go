@@ -13,9 +13,8 @@ import (
 // idleTime is how long a caller keeps an unused connection. The other end waits twice as long.
 const idleTime = 5 * time.Second
 
-// ErrNoHandler is the error of a Call to a node whose version has no handler for the topic. Its text
-// is on the wire.
-var ErrNoHandler error = remoteError("it does not answer such requests")
+// errNoHandler answers a Call for a topic without a handler.
+var errNoHandler = errors.New("it does not answer such requests")
 
 // Call sends a request to the peer's handler and returns its reply, or the text of its error. It
 // uses a kept connection that carries no table, and returns when ctx ends, or after two seconds of
@@ -73,7 +72,7 @@ func (x *Exchange) handle(from route, request []byte) ([]byte, error) {
 	h := x.handlers[from.topic]
 	x.mu.Unlock()
 	if h == nil {
-		return nil, ErrNoHandler
+		return nil, errNoHandler
 	}
 	reply, err := h(from.peer, request)
 	if len(reply) > MaxValue {

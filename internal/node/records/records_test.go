@@ -419,8 +419,8 @@ func TestCall(t *testing.T) {
 		}
 		a.idle.mu.Unlock()
 		ask(4)
-		if _, err := a.Call(t.Context(), idB, Surviving, nil); err == nil || err.Error() != ErrNoHandler.Error() {
-			t.Errorf("got %v, want %v", err, ErrNoHandler)
+		if _, err := a.Call(t.Context(), idB, Surviving, nil); err == nil || err.Error() != errNoHandler.Error() {
+			t.Errorf("got %v, want %v", err, errNoHandler)
 		}
 	})
 }

@@ -169,8 +169,7 @@ func (t *Table) Peers() map[cluster.ID]PeerStatus {
 
 // Confirm returns nil once the peer's Receiver has applied every change so far. It always asks the
 // peer, also if nothing has changed, and returns the Receiver's error. It fails at once with
-// cluster.ErrNotAlive. On a closed table it waits until the peer has been told
-// that, or cannot be.
+// cluster.ErrNotAlive. On a closed table it waits until the peer has been told that, or cannot be.
 func (t *Table) Confirm(ctx context.Context, peer cluster.ID) error {
 	var c confirmation
 	for {

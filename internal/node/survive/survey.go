@@ -13,7 +13,6 @@ import (
 	"pen/cluster"
 	"pen/internal/base/ticks"
 	"pen/internal/base/wait"
-	"pen/internal/node/records"
 )
 
 // A survey is repeated after surveyInterval, or after routeInterval for each route to look up if that
@@ -161,8 +160,7 @@ func (s *Survey) askAll(ctx context.Context, members []cluster.MemberStatus, q q
 	before := s.answers
 	s.answers = map[cluster.ID]answer{}
 	for i, m := range members {
-		// A version that cannot be asked is taken to have the kernel path.
-		if errs[i] == nil || errors.Is(errs[i], records.ErrNoHandler) {
+		if errs[i] == nil {
 			s.answers[m.ID] = answers[i]
 		} else if last, known := before[m.ID]; known {
 			s.answers[m.ID] = last

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"pen/cluster"
-	"pen/internal/node/records"
 )
 
 // machine N has the addresses 10.0.0.N, known to the cluster, and 10.0.1.N. Its containers are in
@@ -76,7 +75,6 @@ func TestSurvey(t *testing.T) {
 		{"it stops", func() { stop(2) }, true, all},
 		{"no standby is left", func() { stop(1) }, true, all},
 		{"a node is removed", func() { members = members[:2] }, true, "[10.0.0.0 10.0.0.1 10.0.1.0 10.0.1.1]"},
-		{"an older version starts", func() { members[1].Alive, machines[1].callErr = true, records.ErrNoHandler }, false, "[10.0.0.0 10.0.0.1 10.0.1.0]"},
 	} {
 		step.do()
 		q, _ := s.question()
