@@ -59,16 +59,6 @@ func toJSON(words []string, reply string) any {
 	if json.Valid([]byte(reply)) && strings.HasPrefix(reply, "{") {
 		return json.RawMessage(strings.TrimSuffix(reply, "\n"))
 	}
-	// These warnings follow a value, which must keep its key.
-	if i := strings.Index(reply, "warning: "); i >= 0 &&
-		(strings.HasSuffix(word, "_acl") ||
-			(strings.Count(reply[:i], "\n") == 1 && strings.HasPrefix(reply[i:], "warning: node ")) ||
-			strings.Contains(reply, replies.UnusedDefault)) {
-		if o, ok := toJSON(words, reply[:i]).(object); ok {
-			o["warning"] = strings.TrimSpace(strings.TrimPrefix(reply[i:], "warning:"))
-			return o
-		}
-	}
 	if o, ok := byService(words, reply); ok {
 		return o
 	}

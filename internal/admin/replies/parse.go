@@ -10,10 +10,6 @@ import (
 // Object is a parsed part of a reply, as keys and values.
 type Object = map[string]any
 
-// UnusedDefault begins the last line of the reply to a command that has affected no client, because
-// it named no service.
-const UnusedDefault = "warning: the service default is unused"
-
 // Value returns s as a number if it is one, else as a string.
 func Value(s string) any {
 	if n, err := strconv.ParseInt(s, 10, 64); err == nil {
