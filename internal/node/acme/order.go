@@ -176,7 +176,8 @@ func (o *order) run(ctx context.Context) error {
 		case now.Status == rfc8555.StatusValid:
 			return o.download(ctx, now)
 		case now.Status == last, now.Status == rfc8555.StatusProcessing:
-			wait.Sleep(ctx, 2*pollInterval) // the next request reports the end of ctx
+			// The CA may say when to ask again (RFC 8555, 7.4). The next request reports the end of ctx.
+			wait.Sleep(ctx, max(o.ca.retryAfter, 2*pollInterval))
 		case now.Status == rfc8555.StatusPending:
 			for _, location := range now.Authorizations {
 				if err := o.authorize(ctx, location); err != nil {

@@ -321,3 +321,25 @@ func TestRenewEndsThePauseOfAllNames(t *testing.T) {
 		a.wantValid("a.test")
 	})
 }
+
+func TestAProcessingOrderIsPolledAsTheCAAsks(t *testing.T) {
+	for retryAfter, want := range map[string]time.Duration{"20": 20 * time.Second, "": 2 * pollInterval} {
+		withAuthority(t, "a.test", func(a *authority) {
+			var polls []time.Time
+			a.front = func(step string, w http.ResponseWriter, _ *http.Request) bool {
+				if step != "order" || len(polls) == 2 {
+					return false
+				}
+				polls = append(polls, time.Now())
+				w.Header().Set("Retry-After", retryAfter)
+				fmt.Fprint(w, `{"status": "processing"}`)
+				return true
+			}
+			a.run(time.Minute)
+			a.wantValid("a.test")
+			if got := polls[1].Sub(polls[0]); got != want {
+				a.t.Errorf("Retry-After %q: got a pause of %v, want %v", retryAfter, got, want)
+			}
+		})
+	}
+}
