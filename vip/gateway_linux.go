@@ -161,18 +161,29 @@ func readRoutes() (all, others []route, err error) {
 			if r.Dst != nil && !r.Dst.IP.IsUnspecified() {
 				to = &others
 			}
-			hops := []*netlink.NexthopInfo{{LinkIndex: r.LinkIndex, Gw: r.Gw}}
+			hops := []*netlink.NexthopInfo{{LinkIndex: r.LinkIndex, Gw: r.Gw, Via: r.Via}}
 			if len(r.MultiPath) > 0 {
 				hops = r.MultiPath
 			}
 			for _, h := range hops {
-				if gw, ok := netip.AddrFromSlice(h.Gw); ok && len(*to) < maxRoutes {
-					*to = append(*to, route{h.LinkIndex, gw.Unmap(), r.Priority})
+				if gw, ok := nextHop(h); ok && len(*to) < maxRoutes {
+					*to = append(*to, route{Link: h.LinkIndex, Gateway: gw, Metric: r.Priority, IPv4: family == netlink.FAMILY_V4})
 				}
 			}
 		}
 	}
 	return all, others, nil
+}
+
+// nextHop returns the router of one path of a route. The kernel reports the IPv6 router of an IPv4 route
+// (`via inet6`, RFC 8950) in an attribute of its own.
+func nextHop(h *netlink.NexthopInfo) (netip.Addr, bool) {
+	ip := h.Gw
+	if via, ok := h.Via.(*netlink.Via); ok {
+		ip = via.Addr
+	}
+	addr, ok := netip.AddrFromSlice(ip)
+	return addr.Unmap(), ok
 }
 
 // maxRoutes bounds the routes considered on a machine with a full Internet routing table.

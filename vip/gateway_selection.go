@@ -12,6 +12,7 @@ type route struct {
 	Link    int
 	Gateway netip.Addr
 	Metric  int
+	IPv4    bool // the route is for IPv4 destinations; its Gateway may be an IPv6 address all the same
 }
 
 // ErrNoGateway says that `auto` finds no router to ask.
@@ -66,7 +67,7 @@ func gatewayLinks(g Gateway, set *addressSet, links []link, have []kernelAddr, r
 }
 
 // defaultGateway returns the router and the link of the default route with the lowest metric, among
-// those whose link has a virtual address of the router's family.
+// those whose link has a virtual address of the route's family.
 func defaultGateway(targets []target, links []link, routes []route) (on link, addr netip.Addr, err error) {
 	var best *route
 	for _, t := range targets {
@@ -76,7 +77,7 @@ func defaultGateway(targets []target, links []link, routes []route) (on link, ad
 			}
 			for i := range routes {
 				r := &routes[i]
-				if r.Link == l.Index && r.Gateway.Is4() == t.Addr.Is4() && (best == nil || r.Metric < best.Metric) {
+				if r.Link == l.Index && r.IPv4 == t.Addr.Is4() && (best == nil || r.Metric < best.Metric) {
 					best, on = r, l
 				}
 			}

@@ -14,7 +14,7 @@ func TestOnWhichInterfacesGatewaysAreAsked(t *testing.T) {
 		{Addr: addresses[0].Prefix.Addr(), Link: "eth1"},
 		{Addr: addresses[1].Prefix.Addr(), Link: "eth0"},
 	})
-	outwards := []route{{Link: 2, Gateway: outer}}
+	outwards := []route{{Link: 2, Gateway: outer, IPv4: true}}
 	for _, c := range []struct {
 		name    string
 		gateway Gateway

@@ -109,6 +109,8 @@ func TestTheGatewayIsFoundAndAsked(t *testing.T) {
 		"the default router": {"auto", routes, "the gateway 10.9.0.1", true},
 		"the second of two":  {"10.9.0.2 10.9.0.1", "true", "one of the gateways 10.9.0.2 10.9.0.1", true},
 		"in another subnet":  {"10.8.0.1", "true", "the gateway 10.8.0.1", false},
+		"an IPv6 next hop":   {"auto", "ip -4 route add default via inet6 fd00:9::1 dev eth0", "the gateway fd00:9::1", false},
+		"IPv6 next hops":     {"auto", "ip -4 route add default nexthop via inet6 fd00:9::1 dev eth0 nexthop via inet6 fd00:9::2 dev eth0", "the gateway fd00:9::1", false},
 		"over IPv6":          {"fd00:9::1", "true", "the gateway fd00:9::1", false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -141,6 +143,7 @@ func TestOnlyADefaultRouteNamesAGateway(t *testing.T) {
 	}{
 		{"192.0.2.0/24 via 10.9.0.2", ErrNoGateway},
 		{"default dev eth0 metric 9", ErrNoGateway},
+		{"::/0 via fd00:9::1", ErrNoGateway},
 		{"default via 10.9.0.1", nil},
 	} {
 		h.run("sh", "-ec", "ip route add "+step.route)

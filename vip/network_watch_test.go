@@ -179,10 +179,10 @@ func TestWhoDoesNotHear(t *testing.T) {
 func TestWhichGateway(t *testing.T) {
 	targets := []target{{Addr: netip.MustParseAddr("10.0.0.10"), Link: "eth0"}}
 	routes := []route{
-		{3, netip.MustParseAddr("10.1.0.1"), 0},
-		{2, netip.MustParseAddr("10.0.0.2"), 200},
-		{2, netip.MustParseAddr("10.0.0.1"), 100},
-		{2, netip.MustParseAddr("fe80::1"), 0},
+		{3, netip.MustParseAddr("10.1.0.1"), 0, true},
+		{2, netip.MustParseAddr("10.0.0.2"), 200, true},
+		{2, netip.MustParseAddr("10.0.0.1"), 100, true},
+		{2, netip.MustParseAddr("fe80::1"), 0, false},
 	}
 	for _, c := range []struct {
 		name   string
