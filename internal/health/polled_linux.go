@@ -170,11 +170,14 @@ func (x *exchange) proceed(r *bufio.Reader, took time.Duration) (done bool, err 
 		if err == nil && code != 0 {
 			err = unix.Errno(code)
 		}
-		if err != nil && !errors.Is(err, unix.ECONNRESET) {
+		if err != nil && !errors.Is(err, unix.ECONNRESET) && !errors.Is(err, unix.EPIPE) {
 			return true, explain(err, nil, took)
 		}
 		x.connected = true
-		x.end = err
+		if err != nil {
+			x.receive() // a server that does not wait for the request may have answered before its reset
+			x.end = err
+		}
 	}
 	if len(x.out) > 0 {
 		x.send()

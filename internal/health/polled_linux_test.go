@@ -2,6 +2,7 @@ package health
 
 import (
 	"bufio"
+	"io"
 	"net"
 	"strings"
 	"testing"
@@ -107,5 +108,46 @@ func TestPlainConnects(t *testing.T) {
 	x := &exchange{}
 	if got := x.timeoutError(nil, time.Second).Error(); got != "no answer in 1 s" {
 		t.Errorf("nobody answers: %q", got)
+	}
+}
+
+// A script under xinetd answers without reading the request, and its exit resets the connection.
+func TestTheStatusOfAScriptCountsDespiteItsReset(t *testing.T) {
+	check, _ := ParseText("http / 200")
+	for status, want := range map[string]string{"200 OK": "", "503 Replica": "HTTP 503 instead of 200"} {
+		// On a real network, the reset may be there before the check has seen its connect succeed.
+		for _, sawConnect := range []bool{true, false} {
+			ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer ln.Close()
+			socket, err := socketServer(t, ln.Addr()).Open(true)
+			if err != nil {
+				t.Fatal(err)
+			}
+			script, err := ln.AcceptTCP()
+			if err != nil {
+				t.Fatal(err)
+			}
+			io.WriteString(script, "HTTP/1.1 "+status+"\r\nContent-Type: text/plain\r\n\r\nsome text\r\n")
+			_ = script.SetLinger(0)
+			script.Close()
+
+			request := check.talk.(httpRequest)
+			x := &exchange{Socket: socket, http: &request, connected: sawConnect}
+			defer x.Close()
+			for done := false; !done; {
+				_, _ = unix.Poll([]unix.PollFd{{Fd: int32(x.FD)}}, 10_000) // waits for the reset
+				done, err = x.proceed(bufio.NewReader(nil), 0)
+			}
+			got := ""
+			if err != nil {
+				got = err.Error()
+			}
+			if got != want {
+				t.Errorf("%s, connect seen: %t: got %q, want %q", status, sawConnect, got, want)
+			}
+		}
 	}
 }
