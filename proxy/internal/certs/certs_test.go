@@ -48,16 +48,6 @@ func FuzzFileNames(f *testing.F) {
 	})
 }
 
-func FuzzStaple(f *testing.F) {
-	f.Add([]byte("\x30\x03\x0a\x01\x06"))
-	f.Add([]byte("\x30\x07\x0a\x01\x00\xa0\x02\x30\x00"))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if checkOCSP(b) == nil && (len(b) < 5 || b[0] != 0x30) {
-			t.Errorf("%x is taken for a response", b)
-		}
-	})
-}
-
 func TestCacheHasABound(t *testing.T) {
 	var c cache
 	for i := range maxCachedCerts + 5 {

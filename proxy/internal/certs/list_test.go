@@ -93,7 +93,7 @@ func TestDirectoryIsFollowed(t *testing.T) {
 	file := certtest.WriteFile(t, s.dir, "site.crt", added.PEM())
 	s.presents("a.test", "localhost")
 	certtest.WriteFile(t, s.dir, "site.key", added.KeyPEM())
-	certtest.WriteFile(t, s.dir, "site.crt.ocsp", certtest.OCSPResponse(t, "good"))
+	certtest.WriteFile(t, s.dir, "site.crt.ocsp", s.root.OCSPResponse(added.X509, added.X509.NotAfter))
 	if s.presents("a.test", "a.test").OCSPResponse == nil {
 		t.Error("nothing is stapled")
 	}

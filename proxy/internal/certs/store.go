@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"pen/internal/base/ciphers"
 	"pen/proxy/internal/files"
@@ -89,6 +90,8 @@ type loadedCert struct {
 	stamps []files.Stamp
 	leaf   []byte            // the leaf certificate in DER; nil: no ssl_certificate, only client CAs
 	trust  [sha256.Size]byte // the digest of the CAs for client certificates
+
+	stapleExpiry time.Time // when the OCSP response expires; zero: never
 }
 
 // listed returns the certificates of ssl_certificate as they were read last, or nil. t may be nil.

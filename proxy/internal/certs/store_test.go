@@ -326,15 +326,17 @@ func TestFilesOfAName(t *testing.T) {
 	s := newServer(t)
 	dir := filepath.Join(s.dir, "names")
 	os.Mkdir(dir, 0o700)
+	staples := map[string][]byte{}
 	for _, name := range []string{"own.example.com", "else.example.com"} {
 		leaf := s.root.Issue(name)
+		staples[name] = s.root.OCSPResponse(leaf.X509, leaf.X509.NotAfter)
 		certtest.WriteFile(t, dir, name+".crt", leaf.PEM())
 		certtest.WriteFile(t, dir, name+".key", leaf.KeyPEM())
 	}
 	general, special := certtest.NewAuthority(t, "general", nil), certtest.NewAuthority(t, "special", nil)
 	s.text(state.OptTLSCAFile, certtest.WriteFile(t, s.dir, "ca.pem", general.PEM()))
 	certtest.WriteFile(t, dir, "own.example.com.ca", special.PEM())
-	certtest.WriteFile(t, dir, "own.example.com.ocsp", certtest.OCSPResponse(t, "of the name"))
+	certtest.WriteFile(t, dir, "own.example.com.ocsp", staples["own.example.com"])
 	s.text(state.OptTLSSNIPath, dir)
 	s.set(state.OptTLSClient, state.Int(int(state.ClientCertificateRequired)))
 	for _, c := range []struct {
@@ -361,7 +363,7 @@ func TestFilesOfAName(t *testing.T) {
 		}
 		want := ""
 		if c.by == special {
-			want = string(certtest.OCSPResponse(t, "of the name"))
+			want = string(staples["own.example.com"])
 		}
 		if got := string(conn.ConnectionState().OCSPResponse); got != want {
 			t.Errorf("%s: got the staple %q, want %q", c.name, got, want)
@@ -400,24 +402,25 @@ func TestOnlyADeletionEndsTheCertificateOfAName(t *testing.T) {
 
 func TestFilesAreReadAgain(t *testing.T) {
 	s := newServer(t)
-	s.text(state.OptTLSOCSP, certtest.WriteFile(t, s.dir, "ocsp", certtest.OCSPResponse(t, "first")))
+	older, newer := s.responseFor(time.Minute), s.responseFor(time.Hour)
+	s.text(state.OptTLSOCSP, certtest.WriteFile(t, s.dir, "ocsp", older))
 	now := func() (*x509.Certificate, string) {
 		t.Helper()
 		cs := s.connect(s.client()).ConnectionState()
 		return cs.PeerCertificates[0], string(cs.OCSPResponse)
 	}
 	first, got := now()
-	if got != string(certtest.OCSPResponse(t, "first")) {
+	if got != string(older) {
 		t.Errorf("staple %q", got)
 	}
-	certtest.WriteFile(t, s.dir, "ocsp", certtest.OCSPResponse(t, "second"))
+	certtest.WriteFile(t, s.dir, "ocsp", newer)
 	s.passes()
-	if _, got := now(); got != string(certtest.OCSPResponse(t, "second")) {
+	if _, got := now(); got != string(newer) {
 		t.Errorf("a new staple: got %q", got)
 	}
 	certtest.WriteFile(t, s.dir, "ocsp", []byte("no response"))
 	s.passes()
-	if _, got := now(); got != string(certtest.OCSPResponse(t, "second")) {
+	if _, got := now(); got != string(newer) {
 		t.Errorf("a bad staple: got %q, want the one before", got)
 	}
 	if errs := s.Reload(); len(errs) > 0 {

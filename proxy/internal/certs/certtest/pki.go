@@ -9,7 +9,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/asn1"
 	"encoding/pem"
 	"math/big"
 	"os"
@@ -17,6 +16,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"golang.org/x/crypto/ocsp"
 )
 
 // Cert is a certificate with its key, which may sign others.
@@ -154,16 +155,12 @@ func WriteFile(t testing.TB, dir, name string, content []byte) string {
 	return path
 }
 
-// OCSPResponse returns an OCSP response with the content what. Only its envelope is valid, which is all
-// that package certs checks.
-func OCSPResponse(t testing.TB, what string) []byte {
-	t.Helper()
-	b, err := asn1.Marshal(struct {
-		Status asn1.Enumerated
-		Bytes  []byte `asn1:"explicit,tag:0"`
-	}{0, []byte(what)})
+// OCSPResponse makes a response which says that leaf is good until a time; zero: without an end.
+func (i *Cert) OCSPResponse(leaf *x509.Certificate, until time.Time) []byte {
+	status := ocsp.Response{Status: ocsp.Good, SerialNumber: leaf.SerialNumber, ThisUpdate: leaf.NotBefore, NextUpdate: until}
+	der, err := ocsp.CreateResponse(i.X509, i.X509, status, i.key)
 	if err != nil {
-		t.Fatal(err)
+		i.t.Fatal(err)
 	}
-	return b
+	return der
 }
