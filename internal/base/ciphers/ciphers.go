@@ -5,6 +5,7 @@ package ciphers
 import (
 	"crypto/tls"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -13,72 +14,102 @@ import (
 type cipher struct {
 	id     uint16
 	name   string
-	groups string // between blanks
+	groups string // separated by blanks
 }
+
+// OpenSSL's groups. Some are absent on purpose: RSA is a key exchange, SHA256 and SHA384 are MACs, and
+// SSLv3 is the oldest version that a suite works with. No suite below has any of these.
+const (
+	everySuite = "ALL HIGH ECDH ECDHE EECDH kECDHE kEECDH "
+	keyRSA     = everySuite + "aRSA "
+	keyECDSA   = everySuite + "aECDSA ECDSA "
+	aesGCM     = "AES FIPS AESGCM TLSv1.2 "
+	aesCBC     = "AES FIPS CBC SHA SHA1 TLSv1 TLSv1.0 "
+	chaCha     = "CHACHA20 TLSv1.2"
+)
 
 // ciphers are the TLS 1.2 suites still considered secure. The suites of TLS 1.3 are not configurable.
 var ciphers = []cipher{
-	{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, "ECDHE-ECDSA-AES128-GCM-SHA256", " ECDSA aECDSA AES128 AESGCM HIGH SHA256 "},
-	{tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, "ECDHE-RSA-AES128-GCM-SHA256", " RSA aRSA AES128 AESGCM HIGH SHA256 "},
-	{tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, "ECDHE-ECDSA-AES256-GCM-SHA384", " ECDSA aECDSA AES256 AESGCM HIGH SHA384 "},
-	{tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, "ECDHE-RSA-AES256-GCM-SHA384", " RSA aRSA AES256 AESGCM HIGH SHA384 "},
-	{tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, "ECDHE-ECDSA-CHACHA20-POLY1305", " ECDSA aECDSA CHACHA20 HIGH "},
-	{tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256, "ECDHE-RSA-CHACHA20-POLY1305", " RSA aRSA CHACHA20 HIGH "},
-	{tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, "ECDHE-ECDSA-AES128-SHA", " ECDSA aECDSA AES128 HIGH SHA SHA1 "},
-	{tls.TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA, "ECDHE-RSA-AES128-SHA", " RSA aRSA AES128 HIGH SHA SHA1 "},
-	{tls.TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA, "ECDHE-ECDSA-AES256-SHA", " ECDSA aECDSA AES256 HIGH SHA SHA1 "},
-	{tls.TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA, "ECDHE-RSA-AES256-SHA", " RSA aRSA AES256 HIGH SHA SHA1 "},
+	{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, "ECDHE-ECDSA-AES128-GCM-SHA256", keyECDSA + aesGCM + "AES128"},
+	{tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, "ECDHE-RSA-AES128-GCM-SHA256", keyRSA + aesGCM + "AES128"},
+	{tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, "ECDHE-ECDSA-AES256-GCM-SHA384", keyECDSA + aesGCM + "AES256"},
+	{tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, "ECDHE-RSA-AES256-GCM-SHA384", keyRSA + aesGCM + "AES256"},
+	{tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, "ECDHE-ECDSA-CHACHA20-POLY1305", keyECDSA + chaCha},
+	{tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256, "ECDHE-RSA-CHACHA20-POLY1305", keyRSA + chaCha},
+	{tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, "ECDHE-ECDSA-AES128-SHA", keyECDSA + aesCBC + "AES128"},
+	{tls.TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA, "ECDHE-RSA-AES128-SHA", keyRSA + aesCBC + "AES128"},
+	{tls.TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA, "ECDHE-ECDSA-AES256-SHA", keyECDSA + aesCBC + "AES256"},
+	{tls.TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA, "ECDHE-RSA-AES256-SHA", keyRSA + aesCBC + "AES256"},
 }
 
-// matches reports whether a word of a cipher list selects c: by its name, or by groups joined with
-// '+'. In OpenSSL, RSA alone means RSA key exchange, which no remaining suite uses.
+// matches reports whether a word of a cipher list selects c. The word consists of names and groups,
+// joined with '+'.
 func (c *cipher) matches(word string) bool {
-	if word == c.name {
-		return true
-	}
-	for group := range strings.SplitSeq(word, "+") {
-		switch group {
-		case "ALL", "DEFAULT", "COMPLEMENTOFDEFAULT", "ECDHE", "EECDH", "kECDHE", "kEECDH", "TLSv1.2", "AES":
-			if group == "COMPLEMENTOFDEFAULT" || (group == "AES" && strings.Contains(c.groups, " CHACHA20 ")) {
-				return false
-			}
-			continue
-		}
-		if group == "" || (group == "RSA" && word == "RSA") || !strings.Contains(c.groups, " "+group+" ") {
+	groups := strings.Fields(c.groups)
+	for part := range strings.SplitSeq(word, "+") {
+		if part != c.name && !slices.Contains(groups, part) {
 			return false
 		}
 	}
 	return true
 }
 
-// Parse reads an OpenSSL cipher list. Words for unsupported ciphers are ignored; a list that
-// selects nothing is an error. The order is ignored: the strongest suite common to both sides is
-// used. An empty list means all.
+// rule finds one rule of a list: an optional sign, and a word. A sign needs no separator before it, as
+// in DEFAULT@SECLEVEL=2.
+var rule = regexp.MustCompile(`([-+!@]?)([\w.=][-+\w.=]*)`)
+
+// isIn reports whether c is left after all rules of a list.
+func (c *cipher) isIn(rules [][]string) bool {
+	selected, tooWeak := false, false
+	for _, r := range rules {
+		sign, word := r[1], r[2]
+		switch {
+		case sign == "@" && strings.HasPrefix(word, "SECLEVEL="):
+			// Levels 4 and 5 ask for more bits than AES-128 and SHA-1 have.
+			high := word == "SECLEVEL=4" || word == "SECLEVEL=5"
+			tooWeak = high && (c.matches("AES128") || c.matches("SHA1"))
+		case !c.matches(word):
+		case sign == "!":
+			return false
+		case sign == "-":
+			selected = false
+		case sign == "":
+			selected = true
+		}
+	}
+	return selected && !tooWeak
+}
+
+// expand replaces the words that OpenSSL knows only at the start of a list. Suite B (RFC 6460) overrides
+// the rest of the list.
+func expand(list string) string {
+	switch {
+	case strings.HasPrefix(list, "DEFAULT"):
+		return "ALL:" + strings.TrimPrefix(list, "DEFAULT")
+	case strings.HasPrefix(list, "SUITEB128ONLY"):
+		return "ECDSA+AESGCM+AES128"
+	case strings.HasPrefix(list, "SUITEB128C2"), strings.HasPrefix(list, "SUITEB192"):
+		return "ECDSA+AESGCM+AES256"
+	case strings.HasPrefix(list, "SUITEB128"):
+		return "ECDSA+AESGCM"
+	}
+	return list
+}
+
+// Parse returns those of pen's suites that OpenSSL selects with a cipher list. Words for other ciphers
+// are ignored; a list that selects nothing is an error. The order is ignored: the strongest suite
+// common to both sides is used. The empty list gives nil, which means all.
 func Parse(list string) ([]uint16, error) {
 	if list == "" {
 		return nil, nil
 	}
+	rules := rule.FindAllStringSubmatch(expand(list), -1)
 	var chosen []uint16
-	var barred []uint16
-	for _, word := range strings.FieldsFunc(list, func(r rune) bool { return r == ':' || r == ',' || r == ' ' }) {
-		sign := word[0]
-		if strings.IndexByte("!-+", sign) >= 0 {
-			word = word[1:]
-		}
-		for i := range ciphers {
-			c := &ciphers[i]
-			switch {
-			case !c.matches(word):
-			case sign == '!':
-				barred = append(barred, c.id)
-			case sign == '-':
-				chosen = slices.DeleteFunc(chosen, func(id uint16) bool { return id == c.id })
-			case sign != '+' && !slices.Contains(chosen, c.id):
-				chosen = append(chosen, c.id)
-			}
+	for i := range ciphers {
+		if c := &ciphers[i]; c.isIn(rules) {
+			chosen = append(chosen, c.id)
 		}
 	}
-	chosen = slices.DeleteFunc(chosen, func(id uint16) bool { return slices.Contains(barred, id) })
 	if len(chosen) == 0 {
 		return nil, fmt.Errorf("ciphers %q leave none for TLS 1.2; there are %s", list, cipherNames())
 	}
@@ -103,12 +134,16 @@ func Name(id uint16) string {
 	return tls.CipherSuiteName(id)
 }
 
-// AEAD returns the suites with authenticated encryption, for an RSA key or for any other.
-func AEAD(rsa bool) (ids []uint16) {
-	for _, c := range ciphers {
-		if (c.matches("AESGCM") || c.matches("CHACHA20")) && c.matches("aRSA") == rsa {
-			ids = append(ids, c.id)
-		}
+// AEAD returns the suites with authenticated encryption, for an RSA key or for any other. The caller must
+// not change the result.
+func AEAD(rsa bool) []uint16 {
+	if rsa {
+		return aeadRSA
 	}
-	return ids
+	return aeadECDSA
 }
+
+var (
+	aeadRSA, _   = Parse("aRSA+AESGCM:aRSA+CHACHA20")
+	aeadECDSA, _ = Parse("aECDSA+AESGCM:aECDSA+CHACHA20")
+)

@@ -2,9 +2,68 @@ package ciphers
 
 import (
 	"crypto/tls"
+	"flag"
+	"os"
+	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 )
+
+var update = flag.Bool("update", false, "ask openssl again for the lists in "+recorded)
+
+// recorded has a line for each cipher list: the list, a tab, and those of pen's suites that
+// `openssl ciphers -s -tls1_2 LIST` prints.
+const recorded = "testdata/openssl.txt"
+
+func TestListsMeanWhatTheyMeanToOpenSSL(t *testing.T) {
+	text, err := os.ReadFile(recorded)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var lines []string
+	for line := range strings.Lines(string(text)) {
+		list, want, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
+		if *update {
+			want = askOpenSSL(t, list)
+			lines = append(lines, strings.TrimSpace(list+"\t"+want)+"\n")
+		}
+		ids, _ := Parse(list)
+		var names []string
+		for _, id := range ids {
+			names = append(names, Name(id))
+		}
+		if got := strings.Join(names, " "); got != want {
+			t.Errorf("%s:\ngot  %s\nwant %s", list, got, want)
+		}
+	}
+	if *update {
+		if err := os.WriteFile(recorded, []byte(strings.Join(lines, "")), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// askOpenSSL returns those of pen's suites that the installed OpenSSL selects with a list.
+func askOpenSSL(t *testing.T, list string) string {
+	out, err := exec.Command("openssl", "ciphers", "-s", "-tls1_2", list).CombinedOutput()
+	if err != nil && !strings.Contains(string(out), "no cipher match") {
+		t.Fatalf("%s: %v: %s", list, err, out)
+	}
+	selected := strings.Split(strings.TrimSpace(string(out)), ":")
+	ours := slices.DeleteFunc(strings.Fields(cipherNames()), func(name string) bool { return !slices.Contains(selected, name) })
+	return strings.Join(ours, " ")
+}
+
+func TestAEADSuitesFitTheKey(t *testing.T) {
+	for rsa, key := range map[bool]string{true: "-RSA-", false: "-ECDSA-"} {
+		ids := AEAD(rsa)
+		unfit := func(id uint16) bool { return !strings.Contains(Name(id), key) || strings.HasSuffix(Name(id), "-SHA") }
+		if len(ids) != 3 || slices.ContainsFunc(ids, unfit) {
+			t.Errorf("rsa %t: got %x, want GCM and ChaCha20 for that key", rsa, ids)
+		}
+	}
+}
 
 func TestCipherList(t *testing.T) {
 	const ecdsa128, rsa128 = tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
