@@ -48,6 +48,9 @@ func explainHandshake(err error) string {
 	}
 	// x509's own message ends with the host name, which the command `servers` would cut off.
 	if wrong, ok := errors.AsType[x509.HostnameError](err); ok {
+		if c := wrong.Certificate; len(c.DNSNames) == 0 && len(c.IPAddresses) == 0 {
+			return "certificate has no subject alternative name, and its common name does not count"
+		}
 		return "certificate is not for " + wrong.Host + " (see ssl_servers_name)"
 	}
 	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {

@@ -1,3 +1,6 @@
+// The certificates of some appliances have negative serial numbers, which OpenSSL accepts.
+//go:debug x509negativeserial=1
+
 // Command pen is the load balancer. See pen(1).
 package main
 

@@ -2,7 +2,6 @@ package health
 
 import (
 	"cmp"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
@@ -67,9 +66,3 @@ func (l Login) refused(answer string) error {
 // errWithheld does not take down a server whose last check has passed. Otherwise a reload on one
 // node would end the service on another, whose file is yet to be reloaded.
 var errWithheld = errors.New("the password is withheld")
-
-// opportunisticTLS is for a database that offers TLS within its own protocol. Like the databases'
-// own clients by default, it does not verify the certificate.
-func opportunisticTLS(s *Server) *tls.Config {
-	return &tls.Config{ServerName: s.tlsName(), InsecureSkipVerify: true, MinVersion: tls.VersionTLS10}
-}

@@ -29,7 +29,7 @@ func loginMySQLWithPassword(ctx context.Context, c *conn, rest io.Reader, s *Ser
 		return lentConn{c, io.MultiReader(&past, rest)}, nil
 	}
 	if !s.Secure {
-		config.TLS = opportunisticTLS(s)
+		config.TLS = lenientTLS(s)
 		config.AllowFallbackToPlaintext = true
 	}
 	connector, err := mysqldriver.NewConnector(config)

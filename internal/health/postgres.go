@@ -53,7 +53,7 @@ func (p postgres) login(ctx context.Context, c *conn, s *Server) error {
 		case answer[0] == 'N':
 			_, _ = session.r.Discard(1)
 		case answer[0] == 'S' && alone:
-			t := tls.Client(lentConn{c, c}, opportunisticTLS(s))
+			t := tls.Client(lentConn{c, c}, lenientTLS(s))
 			if err := t.HandshakeContext(context.WithoutCancel(ctx)); errors.Is(err, os.ErrDeadlineExceeded) {
 				return err
 			} else if err != nil {

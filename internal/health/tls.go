@@ -10,6 +10,8 @@ import (
 	"net"
 	"strings"
 	"time"
+
+	"pen/internal/base/ciphers"
 )
 
 // tlsHandshake is a handshake and nothing more.
@@ -23,6 +25,17 @@ func (tlsHandshake) talk(ctx context.Context, c *conn, s *Server) error {
 	return err
 }
 
+// lenientTLS returns a configuration that accepts any certificate, and old versions and ciphers. A check
+// must not fail a server that its clients can use, and what they trust and offer is unknown here.
+func lenientTLS(s *Server) *tls.Config {
+	return &tls.Config{
+		ServerName:         s.tlsName(),
+		InsecureSkipVerify: true,
+		MinVersion:         tls.VersionTLS10,
+		CipherSuites:       ciphers.Lenient(),
+	}
+}
+
 // handshake makes a TLS handshake over c. protocol is offered by ALPN unless it is empty.
 func handshake(ctx context.Context, c *conn, s *Server, protocol string) (net.Conn, error) {
 	if s.Secure {
@@ -30,15 +43,10 @@ func handshake(ctx context.Context, c *conn, s *Server, protocol string) (net.Co
 		return c, nil
 	}
 	asked := false
-	settings := &tls.Config{
-		ServerName: s.tlsName(),
-		// The clients' CAs are unknown here; checkCertificate checks dates and name.
-		InsecureSkipVerify: true,
-		MinVersion:         tls.VersionTLS10,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			asked = true
-			return &tls.Certificate{}, nil
-		},
+	settings := lenientTLS(s) // checkCertificate checks dates and name
+	settings.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		asked = true
+		return &tls.Certificate{}, nil
 	}
 	if protocol != "" {
 		settings.NextProtos = []string{protocol}
@@ -110,10 +118,13 @@ func checkCertificate(chain []*x509.Certificate, s *Server) error {
 	if err := outOfDate(own, time.Now(), started.Add(time.Since(started))); err != nil && !s.PortForChecks {
 		return err
 	}
-	if host != "" && own.VerifyHostname(host) != nil {
-		return failed("its certificate is for %s, not for %s", namesOf(own), host)
+	switch {
+	case host == "" || own.VerifyHostname(host) == nil:
+		return nil
+	case len(own.DNSNames) == 0 && len(own.IPAddresses) == 0:
+		return failed("its certificate has no subject alternative name, so it is not for %s", host)
 	}
-	return nil
+	return failed("its certificate is for %s, not for %s", namesOf(own), host)
 }
 
 // namesOf are the names of a certificate, as far as a line has room for them.
@@ -121,9 +132,6 @@ func namesOf(c *x509.Certificate) string {
 	names := c.DNSNames
 	for _, ip := range c.IPAddresses {
 		names = append(names, ip.String())
-	}
-	if len(names) == 0 {
-		return "no name"
 	}
 	more := ""
 	if len(names) > 3 {

@@ -147,3 +147,14 @@ var (
 	aeadRSA, _   = Parse("aRSA+AESGCM:aRSA+CHACHA20")
 	aeadECDSA, _ = Parse("aECDSA+AESGCM:aECDSA+CHACHA20")
 )
+
+// Lenient returns the suites to offer a server whose certificate is not verified. They are all that
+// package tls has and a current OpenSSL accepts, also those without forward secrecy.
+func Lenient() (ids []uint16) {
+	for _, suite := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites()) {
+		if !strings.Contains(suite.Name, "_RC4_") && !strings.Contains(suite.Name, "_3DES_") {
+			ids = append(ids, suite.ID)
+		}
+	}
+	return ids
+}

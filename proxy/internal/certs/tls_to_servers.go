@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"pen/internal/base/ciphers"
 	"pen/proxy/internal/files"
 	"pen/state"
 )
@@ -56,6 +57,9 @@ func ServerAuthorities(fsys files.Source, file string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
+// lenientSuites is computed once, since each connection to a server gets a configuration.
+var lenientSuites = ciphers.Lenient()
+
 // Config returns the configuration for the server at address, whose configured name is host.
 func (c *Client) Config(host, address string, protocols []string) *tls.Config {
 	cfg := &tls.Config{
@@ -64,6 +68,9 @@ func (c *Client) Config(host, address string, protocols []string) *tls.Config {
 		InsecureSkipVerify: c.set.Mode == state.ServerTLSInsecure,
 		MinVersion:         tls.VersionTLS12,
 		NextProtos:         protocols,
+	}
+	if cfg.InsecureSkipVerify {
+		cfg.CipherSuites = lenientSuites
 	}
 	if c.roots == nil {
 		cfg.RootCAs = x509.NewCertPool()
