@@ -49,7 +49,7 @@ func newBrowser(t testing.TB) *browser {
 	t.Cleanup(func() { _ = syscall.Kill(-group, syscall.SIGKILL) }) // with a browser that did not end
 	args := []string{
 		"--headless", "--disable-gpu", "--disable-dev-shm-usage", "--disable-quic", "--no-first-run", "--disable-background-networking",
-		"--disable-component-update", "--disable-sync", "--user-data-dir=" + dir + "/profile",
+		"--disable-component-update", "--disable-sync", "--window-size=1280,1000", "--user-data-dir=" + dir + "/profile",
 		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", // it asks nobody else
 	}
 	if os.Geteuid() == 0 {

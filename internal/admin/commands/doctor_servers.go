@@ -40,7 +40,7 @@ func suspects(services []facts.Service, view *state.View) (all []*suspect) {
 		if s == nil {
 			continue
 		}
-		getsHTTP := f.Requests != nil || slices.ContainsFunc(entriesOf(view, s), func(from *state.Service) bool { return from.HTTP.Heads })
+		getsHTTP := getsRequests(view, s)
 		for j := range f.Servers {
 			v := &f.Servers[j]
 			fails := isBroken(v) || (v.Condition.GetsClients() && v.Requests != nil && v.Requests.ErrorShare+v.Requests.ClientErrorShare > 0.5)

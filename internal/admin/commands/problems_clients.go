@@ -68,25 +68,26 @@ func addSettingFacts(f *facts.Service, v *state.View, s *state.Service) {
 	f.Responds, f.Routes, f.RouteStatuses = int(s.HTTP.Respond), map[string]string{}, map[string]int{}
 	f.DeniesAll = (s.HasServers() || len(s.Routes) > 0) && s.Abuse == nil && v.DeniesAll(s.ClientACL)
 	f.Maintenance, f.ProtectedPaths = maintenanceText(v, s), protectedPaths(s.Restrictions)
+	list := v.List(s.ClientACL)
+	f.ChecksClients = list != nil && len(list.Entries) > 0
+	f.RedirectsToHTTPS = s.HTTP.RedirectPort != 0
 	for pattern, route := range s.Routes {
 		f.Routes[pattern] = route.To
-		if to := v.Service(route.To); to != nil && to.HTTP.AnswersAll() {
-			f.RouteStatuses[pattern] = cmp.Or(int(to.HTTP.Respond), to.HTTP.RedirectTo.Status)
+		if status := fixedStatus(v.Service(route.To)); status != 0 {
+			f.RouteStatuses[pattern] = status
 		}
 	}
 	for _, d := range s.Diverts {
-		f.Diverts = append(f.Diverts, facts.Divert{Condition: d.Condition.String(), Service: d.To})
+		f.Diverts = append(f.Diverts, facts.Divert{Condition: d.Condition.String(), Service: d.To, Status: fixedStatus(v.Service(d.To))})
 	}
-	switch {
-	case s.TLS.Enabled() && s.HTTP.Heads:
-		f.Scheme = "https"
-	case s.TLS.Enabled():
-		f.Scheme = "tls"
-	case s.HTTP.Heads, f.Requests != nil:
-		f.Scheme = "http"
-	default:
-		f.Scheme = f.Protocol
+}
+
+// fixedStatus returns the status with which s answers every request, or 0. s may be nil.
+func fixedStatus(s *state.Service) int {
+	if s == nil || !s.HTTP.AnswersAll() {
+		return 0
 	}
+	return cmp.Or(int(s.HTTP.Respond), s.HTTP.RedirectTo.Status)
 }
 
 // maintenanceText returns facts.Service.Maintenance. A service without a listener is also in

@@ -52,10 +52,7 @@ func (h *Handler) requestCounts() map[history.Key]history.Requests {
 
 // addRequestFacts completes the facts of a service that gets HTTP requests, and of its servers.
 func (h *Handler) addRequestFacts(f *facts.Service, s *state.Service) {
-	responses, now := h.responses(s), time.Now()
-	if responses == nil {
-		return
-	}
+	responses, now := h.Proxy.Responses(s.Name), time.Now()
 	var total, recent history.Requests
 	var perSecond float64
 	ofServers := map[int]*facts.Requests{}

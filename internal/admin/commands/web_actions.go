@@ -5,6 +5,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -35,7 +37,24 @@ var serverActions = map[string]struct{ word, clients string }{
 const clientsMove = "known clients get another server on their next connection (with http, their next request)"
 
 // planned is a validated action: its control command, and a sentence that describes the effect.
-type planned struct{ line, sentence string }
+type planned struct {
+	line, sentence string
+	// basis has what the operator's decision rests on, without figures that change by themselves.
+	basis []string
+}
+
+// warn adds a sentence about a danger of that kind.
+func (p *planned) warn(kind, sentence string) {
+	p.sentence += " " + sentence
+	p.basis = append(p.basis, kind)
+}
+
+func (p *planned) digest() string {
+	sum := sha256.Sum256([]byte(strings.Join(p.basis, "\n")))
+	return hex.EncodeToString(sum[:8])
+}
+
+var errOutdatedPreview = errors.New("nothing was done: the situation has changed since the preview")
 
 func (h *Handler) plan(ctx context.Context, a facts.Action) (planned, error) {
 	if a.Do == "transfer" {
@@ -60,6 +79,7 @@ func (h *Handler) plan(ctx context.Context, a facts.Action) (planned, error) {
 	}
 	server := &service.Servers[at]
 	p := planned{line: fmt.Sprintf("service %s server %d %s", service.Name, server.Number, do.word)}
+	p.basis = []string{server.Label()} // a reload may give the number to another server
 	if a.Do == "ready" {
 		p.sentence = fmt.Sprintf("Server %s gets clients again, as soon as it answers.", server.Label())
 		return p, nil
@@ -77,7 +97,7 @@ func (h *Handler) plan(ctx context.Context, a facts.Action) (planned, error) {
 	}
 	p.sentence = fmt.Sprintf("Server %s gets no new clients%s; %s. %s", server.Label(), until, do.clients, openConnsText(server.Connections))
 	if server.Condition.GetsClients() && service.Usable == 1 {
-		p.sentence += fmt.Sprintf(" It is the only server of %s that gets clients now: no other server can take them.", service.Name)
+		p.warn("last server", fmt.Sprintf("It is the only server of %s that gets clients now: no other server can take them.", service.Name))
 	}
 	return p, nil
 }
@@ -96,7 +116,7 @@ func (h *Handler) planTransfer(ctx context.Context, a facts.Action) (planned, er
 	if err := h.kind.checkClustered(); err != nil {
 		return planned{}, err
 	}
-	n := h.Facts(ctx)
+	n, _ := h.factsWithAllProblems(ctx, h.Proxy.Report())
 	c, to := n.Cluster, "the best standby"
 	p := planned{line: "cluster transfer"}
 	if c.Holder == "" {
@@ -129,13 +149,34 @@ func (h *Handler) planTransfer(ctx context.Context, a facts.Action) (planned, er
 		what = fmt.Sprintf("The %d open connections are reset; their clients can connect again at once, and get the same servers.", connections)
 	}
 	p.sentence = fmt.Sprintf("%s moves from %s to %s. %s", cmp.Or(strings.Join(c.Addresses, ", "), "The address"), c.Holder, to, what)
+	p.basis = []string{c.Holder, c.MoveObstacle}
+	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
+	defer cancel()
+	p.warnOfSuccessors(c, a.Node, append(n.Problems, h.doctor.Advice(ctx)...))
 	return p, nil
 }
 
+// networkChecks are the checks of `doctor` whose findings can keep clients from a node.
+var networkChecks = []string{"route", "firewall", "rp_filter", "ipvs", "interfaces", "prefix", "ipv6"}
+
+// warnOfSuccessors names the first fault in the network of each node that may get the addresses. to is
+// empty if the cluster chooses.
+func (p *planned) warnOfSuccessors(c *facts.Cluster, to string, problems []facts.Problem) {
+	for _, m := range c.Members {
+		if m.TransferRefusal != "" || (to != "" && m.Name != to) {
+			continue
+		}
+		at := slices.IndexFunc(problems, func(f facts.Problem) bool { return f.Node == m.Name && slices.Contains(networkChecks, f.Check) })
+		if at >= 0 {
+			p.warn(m.Name+" "+problems[at].Check, fmt.Sprintf("Some clients may not be served by %s: %s.", m.Name, problems[at].Detail()))
+		}
+	}
+}
+
 // Preview describes in a sentence what an action will do.
-func (h *Handler) Preview(ctx context.Context, a facts.Action) (string, error) {
+func (h *Handler) Preview(ctx context.Context, a facts.Action) (facts.Preview, error) {
 	p, err := h.plan(ctx, a)
-	return p.sentence, err
+	return facts.Preview{Text: p.sentence, Basis: p.digest()}, err
 }
 
 // Act carries out an action and returns the command's reply.
@@ -143,6 +184,9 @@ func (h *Handler) Act(ctx context.Context, by string, a facts.Action) (string, e
 	p, err := h.plan(ctx, a)
 	if err != nil {
 		return "", err
+	}
+	if a.Basis != "" && a.Basis != p.digest() {
+		return "", errOutdatedPreview
 	}
 	s, reply := config.ParseControl(p.line)
 	if reply != nil {

@@ -46,6 +46,10 @@ func (d *Doctor) Answer(ctx context.Context, question string) ([]byte, error) {
 	switch question {
 	case askExamine:
 		return json.Marshal(d.examineNode(ctx).asJSON())
+	case askPaths:
+		return json.Marshal(d.examineLivePaths(ctx).asJSON())
+	case askAdvice:
+		return json.Marshal(d.ownAdvice())
 	case askImpairmentsNow:
 		if err := d.recheck(); err != nil {
 			return nil, err
@@ -87,9 +91,21 @@ func (d *Doctor) hello() hello {
 // examineNode checks this machine and the network path to each other node.
 func (d *Doctor) examineNode(ctx context.Context) Report {
 	var all sync.WaitGroup
-	var mu sync.Mutex
 	var paths Report
-	for _, m := range d.others() {
+	all.Go(func() { paths = d.examinePaths(ctx, d.others()) })
+	r := d.examineMachine()
+	d.noteTwoNetworks(&r)
+	all.Wait()
+	r.Nodes, r.Checks = []string{d.nodeName()}, r.Checks+3*len(d.others())
+	r.Findings, r.Unknown = append(r.Findings, paths.Findings...), append(r.Unknown, paths.Unknown...)
+	return r
+}
+
+// examinePaths checks the network path to each of these nodes.
+func (d *Doctor) examinePaths(ctx context.Context, to []*cluster.MemberStatus) (paths Report) {
+	var all sync.WaitGroup
+	var mu sync.Mutex
+	for _, m := range to {
 		all.Go(func() {
 			found, err := d.probePath(ctx, m)
 			mu.Lock()
@@ -97,12 +113,13 @@ func (d *Doctor) examineNode(ctx context.Context) Report {
 			paths.add(d.nodeName(), "way to "+label(m), found, err)
 		})
 	}
-	r := d.examineMachine()
-	d.noteTwoNetworks(&r)
 	all.Wait()
-	r.Nodes, r.Checks = []string{d.nodeName()}, r.Checks+3*len(d.others())
-	r.Findings, r.Unknown = append(r.Findings, paths.Findings...), append(r.Unknown, paths.Unknown...)
-	return r
+	return paths
+}
+
+// examineLivePaths leaves out the nodes that do not respond, which the list of problems has already.
+func (d *Doctor) examineLivePaths(ctx context.Context) Report {
+	return d.examinePaths(ctx, slices.DeleteFunc(d.others(), func(m *cluster.MemberStatus) bool { return !m.Alive }))
 }
 
 // others returns the other members that can be queried.
@@ -229,13 +246,13 @@ func getsLost(probe, control func() error) (bool, error) {
 	return true, nil
 }
 
-// askOthers collects the reports of the other nodes, and compares the clocks and MTUs of all.
-func (d *Doctor) askOthers(ctx context.Context) []Report {
+// askOthers collects the other nodes' reports on a question, and compares the clocks and MTUs of all.
+func (d *Doctor) askOthers(ctx context.Context, question string) []Report {
 	others := d.others()
 	reports, readings := make([]Report, len(others)), make([]reading, len(others))
 	var all sync.WaitGroup
 	for i, m := range others {
-		all.Go(func() { reports[i] = d.askOther(ctx, m, &readings[i]) })
+		all.Go(func() { reports[i] = d.askOther(ctx, m, question, &readings[i]) })
 	}
 	all.Wait()
 	readings = slices.DeleteFunc(readings, func(r reading) bool { return r.node == "" })
@@ -266,7 +283,7 @@ func compareNodes(self reading, others []reading) (r Report) {
 }
 
 // askOther returns the report of m, and fills in its reading if it answers.
-func (d *Doctor) askOther(ctx context.Context, m *cluster.MemberStatus, read *reading) (r Report) {
+func (d *Doctor) askOther(ctx context.Context, m *cluster.MemberStatus, question string, read *reading) (r Report) {
 	if !m.Alive {
 		r.Unknown = []string{label(m) + ": it does not respond"}
 		return r
@@ -282,7 +299,7 @@ func (d *Doctor) askOther(ctx context.Context, m *cluster.MemberStatus, read *re
 		return r // probePath reports this
 	}
 	*read = reading{label(m), theirs.Time.Sub(asked.Round(0).Add(margin)), margin, theirs.MTU}
-	b, err = d.Cluster.Query(ctx, m.ID.String(), askExamine)
+	b, err = d.Cluster.Query(ctx, m.ID.String(), question)
 	var report Report
 	if err == nil {
 		report, err = parseReport(b)

@@ -21,8 +21,7 @@ const (
 )
 
 // answersOfAllNodes returns each node's answer to a question, by node name; own is this node's answer.
-// It leaves out nodes whose program is too old for the question, and silent nodes, which other checks
-// report.
+// It leaves out the nodes that give none; other checks report those that are silent.
 func answersOfAllNodes[T any](ctx context.Context, d *Doctor, question string, own T) map[string]T {
 	ctx, cancel := context.WithTimeout(ctx, copiesTimeout)
 	defer cancel()

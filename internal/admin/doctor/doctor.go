@@ -81,6 +81,9 @@ type check struct {
 	impairs bool // its findings may have an Impairment
 	quiet   bool // they have nothing else, since they are no problem if all nodes share them
 
+	// dormant says that it finds nothing until a check with impairs does. Then it runs as often as that one.
+	dormant bool
+
 	applies func(*state.View) bool // whether a report counts it; nil: always
 }
 
@@ -98,7 +101,7 @@ var machineChecks = []check{
 	{name: "rp_filter", run: strictReversePath},
 	{name: "interfaces", run: sharedSubnet},
 	{name: "prefix", run: prefixMismatch},
-	{name: "route", run: noRoute},
+	{name: "route", run: noRoute, dormant: true},
 	{name: "default route", run: noDefaultRoute, impairs: true, quiet: true},
 	{name: "ipv6", run: ipv6IsOff},
 	{name: "nonlocal bind", run: needsNonlocalBind},
@@ -122,7 +125,7 @@ func (d *Doctor) Examine(ctx context.Context) Report {
 	all.Go(func() { lists = d.compareCRLs(ctx) })
 	all.Go(func() { own = d.examineNode(ctx) })
 	all.Go(func() { heard = d.tryAnnouncements(ctx) })
-	theirs := d.askOthers(ctx)
+	theirs := d.askOthers(ctx, askExamine)
 	all.Wait()
 	r := own
 	for _, o := range slices.Concat(theirs, []Report{d.moveObstacles(), heard, lists, users, {Notes: d.unlistedCANotes()}}) {

@@ -95,7 +95,8 @@ func (d *Doctor) Watch(ctx context.Context) {
 			if start := time.Now(); !start.Before(due[i]) {
 				var found []facts.Problem
 				cost := cpuTime(func() { found, _ = d.runCheck(c) })
-				due[i] = start.Add(pause(cost, c.impairs || len(found) > 0) - often/2) // the nearest tick
+				urgent := c.impairs || len(found) > 0 || (c.dormant && len(d.impairments()) > 0)
+				due[i] = start.Add(pause(cost, urgent) - often/2) // the nearest tick
 			}
 		}
 		why := d.impairment(ctx, askImpairments)

@@ -4,4 +4,5 @@ package facts
 type Divert struct {
 	Condition string `json:"condition"` // as the line has it, such as "method PUT POST"
 	Service   string `json:"service"`
+	Status    int    `json:"status,omitempty"` // if that service answers every request itself
 }

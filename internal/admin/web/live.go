@@ -14,14 +14,14 @@ import (
 
 // live broadcasts the same server-sent events to all browsers. It collects once a second, however
 // many there are, and not at all when there is none. With large updates it collects less often, to
-// spare the data plane. The data is Node.Facts (internal/admin/commands/facts.go), the events and
-// the history.
+// spare the data plane. The data is Node.PageFacts, the events and the history.
 type live struct {
 	feeds []feed
 
 	mu       sync.Mutex
 	browsers map[wait.Signal]bool // guarded by mu; each is signalled on an update
 	latest   []frame              // one for each feed, empty while no browser is connected; guarded by mu; texts are immutable
+	pause    frame                // the seconds until the next update, if that is unusually late; guarded by mu
 	arrived  wait.Signal          // signalled when a browser connects
 }
 
@@ -95,11 +95,26 @@ func (l *live) run(ctx context.Context) {
 					size += l.broadcast(ctx, i)
 				}
 			}
+			l.announcePause(pause(size))
 			if !wait.Sleep(ctx, pause(size)) {
 				return
 			}
 		}
 		l.forget()
+	}
+}
+
+// announcePause tells the browsers of a long pause, which they would take for a dead stream.
+func (l *live) announcePause(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if d == collectEvery {
+		l.pause.text = nil
+		return
+	}
+	l.pause = frame{fmt.Append(nil, d.Seconds()), l.pause.number + 1}
+	for c := range l.browsers {
+		c.Send()
 	}
 }
 
@@ -109,6 +124,7 @@ func (l *live) forget() {
 	defer l.mu.Unlock()
 	if len(l.browsers) == 0 {
 		clear(l.latest)
+		l.pause.text = nil
 	}
 }
 
@@ -128,7 +144,8 @@ func (l *live) broadcast(ctx context.Context, i int) (size int) {
 	return len(text)
 }
 
-// writeUpdates writes what a browser does not have yet, as server-sent events.
+// writeUpdates writes what a browser does not have yet, as server-sent events. seen has the number of
+// the last frame written for each feed, and then that of the last pause.
 func (l *live) writeUpdates(b *bytes.Buffer, seen []int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -144,6 +161,10 @@ func (l *live) writeUpdates(b *bytes.Buffer, seen []int) {
 		b.Write(f.text) // JSON in one line
 		b.WriteString("\n\n")
 	}
+	if last := &seen[len(l.feeds)]; l.pause.text != nil && l.pause.number != *last {
+		*last = l.pause.number
+		fmt.Fprintf(b, "event: pause\ndata: %s\n\n", l.pause.text)
+	}
 }
 
 // serveLive streams updates until the peer disconnects or stops reading.
@@ -157,7 +178,7 @@ func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 	defer s.live.remove(c)
 	w.Header().Set("Content-Type", "text/event-stream")
 	out := http.NewResponseController(w)
-	b, seen := bytes.NewBufferString("retry: 1000\n\n"), make([]int, len(s.live.feeds))
+	b, seen := bytes.NewBufferString("retry: 1000\n\n"), make([]int, len(s.live.feeds)+1)
 	s.live.writeUpdates(b, seen)  // begin with the latest updates
 	for s.checkViewer(r) == nil { // its token may have been removed
 		extendWriteDeadline(w)

@@ -60,15 +60,16 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("POST /api/v1/token", s.withToken(func(w http.ResponseWriter, _ *http.Request, t *control.Token) {
 		answer(w, map[string]string{"name": t.Name, "level": t.Level.String()})
 	}))
-	mux.HandleFunc("POST /api/v1/preview", s.action(func(ctx context.Context, _ string, a facts.Action) (string, error) {
-		return s.opts.Node.Preview(ctx, a)
+	mux.HandleFunc("POST /api/v1/preview", s.action(func(ctx context.Context, _ string, a facts.Action) (object, error) {
+		p, err := s.opts.Node.Preview(ctx, a)
+		return object{"text": p.Text, "basis": p.Basis}, err
 	}))
-	mux.HandleFunc("POST /api/v1/act", s.action(func(ctx context.Context, by string, a facts.Action) (string, error) {
+	mux.HandleFunc("POST /api/v1/act", s.action(func(ctx context.Context, by string, a facts.Action) (object, error) {
 		reply, err := s.opts.Node.Act(ctx, by, a)
 		if err == nil {
 			s.actions.Add(1)
 		}
-		return reply, err
+		return object{"text": reply}, err
 	}))
 	return mux
 }
@@ -113,8 +114,11 @@ func respond(w http.ResponseWriter, status int, v any) {
 	_ = json.NewEncoder(w).Encode(v) // the peer may have gone
 }
 
+// object is a JSON object.
+type object map[string]any
+
 // action returns a handler that checks the token, decodes the request's action and passes it to do.
-func (s *Server) action(do func(ctx context.Context, by string, a facts.Action) (string, error)) http.HandlerFunc {
+func (s *Server) action(do func(ctx context.Context, by string, a facts.Action) (object, error)) http.HandlerFunc {
 	return s.withToken(func(w http.ResponseWriter, r *http.Request, t *control.Token) {
 		var a facts.Action
 		kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
@@ -135,11 +139,11 @@ func (s *Server) action(do func(ctx context.Context, by string, a facts.Action) 
 		ctx, cancel := context.WithTimeout(r.Context(), actionTime)
 		defer cancel()
 		ctx, notices := notice.Collect(ctx)
-		text, err := do(ctx, t.Name, a)
+		reply, err := do(ctx, t.Name, a)
 		extendWriteDeadline(w) // the action may have outlasted the write deadline
-		status, reply := http.StatusOK, map[string]any{"text": text}
+		status := http.StatusOK
 		if err != nil {
-			status, reply = http.StatusConflict, map[string]any{"error": err.Error()}
+			status, reply = http.StatusConflict, object{"error": err.Error()}
 		}
 		if all := notices.Take(); len(all) > 0 {
 			reply["notices"] = all

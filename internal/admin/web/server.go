@@ -37,6 +37,8 @@ const (
 type Node interface {
 	// Facts returns the current status.
 	Facts(context.Context) *facts.Node
+	// PageFacts is Facts for an open page, with more problems. Calling it may start probes between nodes.
+	PageFacts(context.Context) *facts.Node
 	// History returns the traffic of the last minutes.
 	History(context.Context) history.History
 	// Events returns the recent events, the newest last, and the nodes that did not answer.
@@ -44,7 +46,7 @@ type Node interface {
 	// Client answers what is known of a client's address.
 	Client(ctx context.Context, address string) (any, error)
 	// Preview describes in a sentence what an action will do, or returns why it is impossible.
-	Preview(context.Context, facts.Action) (string, error)
+	Preview(context.Context, facts.Action) (facts.Preview, error)
 	// Act carries out an action for the owner of a token.
 	Act(ctx context.Context, by string, a facts.Action) (string, error)
 	// ReadyText and HolderText answer /readyz and /holder in one line; an error means no, and why.
@@ -115,7 +117,7 @@ func New(o Options) *Server {
 	s := &Server{opts: o}
 	s.settings.Store(&loadedSettings{})
 	s.live = newLive(
-		feed{every: 1, collect: func(ctx context.Context) any { return o.Node.Facts(ctx) }},
+		feed{every: 1, collect: func(ctx context.Context) any { return o.Node.PageFacts(ctx) }},
 		feed{every: 5, name: "events", collect: s.events},
 		feed{every: 5, name: "history", collect: func(ctx context.Context) any { return o.Node.History(ctx) }},
 	)

@@ -42,6 +42,8 @@ func (fake) Facts(context.Context) *facts.Node {
 	return &facts.Node{Name: "pen1", Problems: []facts.Problem{}, Services: []facts.Service{{Name: "web", Servers: []facts.Server{{Name: hostile, Text: "up"}}}}}
 }
 
+func (f fake) PageFacts(ctx context.Context) *facts.Node { return f.Facts(ctx) }
+
 func (fake) History(context.Context) history.History { return history.History{} }
 
 func (fake) Events(context.Context) ([]facts.Event, []string) {
@@ -52,8 +54,8 @@ func (fake) Client(_ context.Context, address string) (any, error) {
 	return nil, errors.New("expected an address instead of " + address)
 }
 
-func (fake) Preview(_ context.Context, a facts.Action) (string, error) {
-	return "will " + a.Do, nil
+func (fake) Preview(_ context.Context, a facts.Action) (facts.Preview, error) {
+	return facts.Preview{Text: "will " + a.Do}, nil
 }
 
 func (f fake) Act(_ context.Context, by string, a facts.Action) (string, error) {
@@ -487,7 +489,7 @@ func TestWhoComesLaterWaitsForNothing(t *testing.T) {
 		go l.run(ctx)
 		has := func() bool {
 			var b bytes.Buffer
-			l.writeUpdates(&b, []int{0})
+			l.writeUpdates(&b, []int{0, 0})
 			return b.Len() > 0
 		}
 		first := l.add()
@@ -501,6 +503,24 @@ func TestWhoComesLaterWaitsForNothing(t *testing.T) {
 			t.Error("somebody gets what is old")
 		}
 	})
+}
+
+func TestOnlyALongPauseIsAnnounced(t *testing.T) {
+	for size, want := range map[int]string{0: "", 9 * bytesPerExtraSecond: "data: 10\n\n"} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLive(feed{every: 1, collect: func(context.Context) any { return strings.Repeat("x", size) }})
+			go l.run(t.Context())
+			l.add()
+			synctest.Wait()
+			var b bytes.Buffer
+			seen := []int{0, 0}
+			l.writeUpdates(&b, seen)
+			l.writeUpdates(&b, seen)
+			if _, got, _ := strings.Cut(b.String(), "event: pause\n"); got != want {
+				t.Errorf("after %d bytes: got %q, want %q", size, got, want)
+			}
+		})
+	}
 }
 
 // slowNode takes its time for what it does.

@@ -20,6 +20,11 @@ function tell(e, text) {
   if (e.textContent !== text) e.textContent = text;
 }
 
+// tellAddress is tell for a text with ports. A line may break before a port, so that it need not within one.
+function tellAddress(e, text) {
+  if (e.textContent !== text) e.replaceChildren(...text.split(/(?=:\d+(?:[ ,]|$))/).flatMap((part, i) => (i ? [el("wbr", ""), part] : [part])));
+}
+
 function paint(e, name) {
   if (e.className !== name) e.className = name;
 }
@@ -39,6 +44,18 @@ function list(parent, items, key, make, update) {
   parent.kept = kept;
 }
 
+// fold returns the first items, or all of them if the reader has asked for that, and sets up the button for asking.
+function fold(button, items, most) {
+  button.hidden = items.length <= most;
+  button.setAttribute("aria-expanded", Boolean(button.unfolded));
+  tell(button, button.unfolded ? "show fewer" : `and ${items.length - most} more`);
+  button.onclick = () => {
+    button.unfolded = !button.unfolded;
+    render();
+  };
+  return button.unfolded ? items : items.slice(0, most);
+}
+
 function span(seconds) {
   for (const [unit, name] of [[86400, "days"], [3600, "h"], [60, "min"]]) {
     if (seconds >= 2 * unit) return Math.floor(seconds / unit) + " " + name;
@@ -51,6 +68,8 @@ const count = (n) => n.toLocaleString("en");
 const rate = (n) => (n === null ? "–" : n >= 10 || n === 0 ? count(Math.round(n)) : n.toFixed(1));
 const capital = (text) => text[0].toUpperCase() + text.slice(1);
 const duration = (ms) => (ms === null ? "–" : ms < 1 ? "<1 ms" : ms < 1000 ? `${Math.floor(ms)} ms` : `${+(ms / 1000).toFixed(1)} s`);
+// A time from a node has that node's offset from UTC, and so do the times in its texts and in its log.
+const zoneOf = (time) => "UTC" + (/[+-]\d\d:\d\d$/.exec(time)?.[0] ?? "");
 const percent = (share) => (share > 0 && share < 0.001 ? "<0.1 %" : `${rate(100 * share)} %`);
 const errorShare = (r) => (r?.recent ? percent(r.error_share) : "–");
 const responseTime = (r) => duration(r?.response_time_us / 1000 || null);
@@ -69,7 +88,8 @@ const serviceColour = (s) => (s.maintenance && s.level !== "critical" ? "planned
 const hasNoCheck = (v) => v.condition.state === "up" && v.check === "none";
 const checkedColour = ({ condition: c, presumed_role }) => (c.state === "up" || c.replica || presumed_role ? "good" : c.state === "failed" || c.state === "silent" ? "bad" : "warn");
 const serverColour = (v) => (hasNoCheck(v) ? "unchecked" : v.condition.unchecked ? "warn" : checkedColour(v));
-const serverText = (v) => (v.passes_in ? `${v.presumed_role}, up in ${v.passes_in}` : v.presumed_role ? `presumed ${v.presumed_role}: ${v.condition.why.replaceAll("_", " ")}` : v.text);
+const serverText = (v) => (v.passes_in ? `${v.presumed_role}, up in ${v.passes_in}` : v.presumed_role ? `presumed ${v.presumed_role}: ${v.condition.why.replaceAll("_", " ")}` : outText(v));
+const outText = (v) => (v.condition.until ? v.text.replace(/\d\d:\d\d/, `$& ${zoneOf(v.condition.until)}`) : v.text);
 const onPort = (port) => (port ? ` on port ${port}` : "");
 const sharesCheckPort = (s) => s.servers.every((v) => v.check_port === s.servers[0].check_port);
 const checkNote = (v, s) => (hasNoCheck(v) ? "not checked" : v.check_port && !sharesCheckPort(s) ? "checked" + onPort(v.check_port) : "");
@@ -195,6 +215,9 @@ function showMoves(e, n) {
 
 // The top: what an operator wants to know first.
 
+// lacksFigures reports whether the services are shown as a standby sees them, which says nothing about the clients.
+const lacksFigures = (n) => Boolean(n.cluster?.holder && n.cluster.holder !== n.node && n.figures_of === n.node && n.services.length);
+
 // headline returns the state of all in a few words, and the problem that it stands for, if any.
 function headline(n) {
   const severe = n.problems.filter((p) => p.severe);
@@ -206,6 +229,10 @@ function headline(n) {
     return [`${s.name}: ${said ? s.text : s.text.split(":")[0]}`, said]; // else the list has the reason
   }
   const warnings = n.problems.length ? ", with warnings" : "";
+  if (lacksFigures(n)) return [`Unknown: ${n.cluster.holder} does not report whether clients are served`];
+  if (n.checking) return ["Checking"];
+  const unrouted = n.problems.find((p) => p.kind === "route" && p.node === n.cluster?.holder);
+  if (unrouted) return [`${unrouted.node} holds the address, but ${unrouted.text}`, unrouted];
   const refusing = n.problems.find((p) => p.kind === "clients_refused" || p.kind === "fixed_response");
   if (refusing) return [`${refusing.service}: ${refusing.text}`, refusing];
   const planned = n.services.filter((s) => s.maintenance);
@@ -216,17 +243,29 @@ function headline(n) {
   return ["Clients are served" + warnings];
 }
 
-function showNow(n) {
-  const severe = n.problems.some((p) => p.severe);
-  const [text, said] = headline(n);
+// verdict returns the colour of the headline.
+function verdict(n) {
+  if (n.problems.some((p) => p.severe)) return "bad";
+  if (lacksFigures(n) || n.checking) return "unknown";
+  if (n.problems.length) return "warn";
+  return n.services.some((s) => s.maintenance) ? "planned" : "good";
+}
+
+const signs = { good: "✓", warn: "!", bad: "✕", planned: "–", unknown: "?" };
+
+function showHeadline(colour, text, problem) {
   tell($("headline"), text);
-  const [colour, sign] = severe ? ["bad", "✕"] : n.problems.length ? ["warn", "!"] : n.services.some((s) => s.maintenance) ? ["planned", "–"] : ["good", "✓"];
   paint($("now"), colour);
-  document.title = `${sign} ${n.node}: ${text}`;
-  showAdvice($("advice"), said);
+  document.title = `${signs[colour]} ${latest?.node ?? "pen"}: ${text}`;
+  showAdvice($("advice"), problem);
+}
+
+function showNow(n) {
+  const [text, said] = doubt ? [doubt] : headline(n);
+  showHeadline(doubt ? "unknown" : verdict(n), text, said);
   const r = n.revision;
   tell($("revision"), r ? `Revision ${r.number}, made by ${r.by} ${since(n.time, r.time)} ago${r.command ? ` with ${r.command}` : ""}.` : "");
-  list($("problems"), n.problems.filter((p) => p !== said), (p, i) => i, () => el("li", "", el("b", ""), el("span", ""), el("small", "")), (e, p) => {
+  list($("problems"), fold($("further"), n.problems.filter((p) => p !== said), 20), (p, i) => i, () => el("li", "", el("b", ""), el("span", ""), el("small", "")), (e, p) => {
     paint(e, p.severe ? "severe" : "");
     tell(e.children[0], [p.node, p.service, ""].filter((part) => part !== undefined).join(": "));
     const named = `node ${p.node} `;
@@ -246,14 +285,15 @@ function showCluster(n) {
   const move = c.last_move;
   const cause = move?.cause ? ` (${move.cause})` : "";
   tell($("move"), move ? `Last move ${since(n.time, move.at)} ago, from ${move.from} to ${move.to}: ${move.why || "reason unknown"}${cause}.` : "");
-  if (c.holder && c.holder !== n.node && n.figures_of === n.node) text += ` ${c.holder} does not report its statistics; those below are from ${n.node}.`;
+  if (lacksFigures(n)) text += ` ${c.holder} does not report its statistics; those below are from ${n.node}.`;
   tell($("holder"), text);
   tell($("quorum"), `cluster ${c.name}, ${c.members.filter((m) => m.alive).length} of ${c.members.length} alive`);
   list($("members"), c.members, (m) => m.address, (m) => {
     const button = el("button", "act", "Move the address here");
     button.type = "button";
     const e = el("li", "", el("b", ""), " ", el("span", "state"), el("small", ""), button);
-    button.onclick = () => act(`Move the address to ${e.member.name}`, [["Move it", { do: "transfer", node: e.member.name }]]);
+    e.tabIndex = -1;
+    button.onclick = () => act(`Move the address to ${e.member.name}`, [["Move it", { do: "transfer", node: e.member.name }]], e);
     return e;
   }, (e, m) => {
     e.member = m;
@@ -263,20 +303,23 @@ function showCluster(n) {
     tell(state, m.holder ? "holds the address" : m.state);
     paint(state, "state " + (!m.alive ? "bad" : m.holder || m.eligible === "yes" || m.witness || c.addresses.length === 0 ? "good" : "warn"));
     tell(more, [m.address, m.version, m.eligible === "yes" || m.witness || !m.alive || c.addresses.length === 0 ? "" : m.eligible.replace(/^no: /, "not eligible: ")].filter(Boolean).join(" · "));
+    button.setAttribute("aria-label", `Move the address here, to ${m.name}`);
     button.hidden = m.holder || Boolean(m.transfer_refusal);
   });
 }
 
 // One row for each service.
 
-// showLabels shows up to most labels, each a text and a colour, and counts the rest. If they do not
+// showLabels shows up to most labels, each a text and a colour, and a button for the rest. If they do not
 // all fit, the worst come first.
 function showLabels(parent, labels, most) {
   if (labels.length > most) {
     const rank = ([, colour]) => ["warn", "bad"].indexOf(colour);
-    labels = [...labels.sort((a, b) => rank(b) - rank(a)).slice(0, most), [`and ${labels.length - most} more`, ""]];
+    labels.sort((a, b) => rank(b) - rank(a));
   }
-  list(parent, labels, (_, i) => i, () => el("span", ""), (e, [text, colour]) => {
+  if (!parent.firstChild) parent.append(el("span", ""), el("button", "fold"));
+  parent.classList.toggle("none", labels.length === 0);
+  list(parent.firstChild, fold(parent.lastChild, labels, most), (_, i) => i, () => el("span", ""), (e, [text, colour]) => {
     tell(e, text);
     paint(e, "state " + colour);
   });
@@ -291,14 +334,14 @@ function newRow(s) {
 function showRow(row, s) {
   const [who, how, servers, connections, requests, errors] = row.children;
   paint(row, s.text === "served" ? "sound" : "");
-  tell(who.children[1], listener(s));
+  tellAddress(who.children[1], listener(s));
   tell(how.children[0], s.text);
   paint(how.children[0], "state " + serviceColour(s));
   showLabels(servers, s.servers.map((v) => {
     const { state, replica, unchecked } = v.condition;
-    const doubt = state === "up" && (v.requests?.error_share > 0.5 ? "errors" : v.slow ? "slow" : unchecked && "unchecked");
-    const note = doubt || v.presumed_role || (replica ? "replica" : state !== "up" ? state : v.backup ? "backup" : hasNoCheck(v) && "no check");
-    return [(v.name || v.address) + (note ? ": " + note : ""), doubt ? "warn" : serverColour(v)];
+    const flaw = state === "up" && (v.requests?.error_share > 0.5 ? "errors" : v.slow ? "slow" : unchecked && "unchecked");
+    const note = flaw || v.presumed_role || (replica ? "replica" : state !== "up" ? state : v.backup ? "backup" : hasNoCheck(v) && "no check");
+    return [(v.name || v.address) + (note ? ": " + note : ""), flaw ? "warn" : serverColour(v)];
   }), 8);
   tell(connections, count(s.connections));
   tell(requests, rate(s.requests?.per_second ?? null));
@@ -314,10 +357,7 @@ function certificateLabel(c, now) {
   return [`${c.name}: expires in ${since(c.expires, now)}`, c.failures ? "warn" : "good"];
 }
 
-function routeLabel(s, pattern) {
-  const status = s.route_statuses?.[pattern];
-  return [`${pattern} → ${s.routes[pattern]}${status ? ` (status ${status})` : ""}`, ""];
-}
+const targetLabel = (condition, service, status) => [`${condition} → ${service}${status ? ` (status ${status})` : ""}`, ""];
 
 // checkLabels returns the one check that all servers of a service have, if the holder reports it.
 function checkLabels(s) {
@@ -332,8 +372,10 @@ function showSetup(e, s, n) {
   const groups = [
     ["Health check", checkLabels(s)],
     ["Certificates", [s.certificates ?? [], s.file_certificate ?? []].flat().map((c) => certificateLabel(c, n.time))],
-    ["Routes", Object.keys(s.routes ?? {}).map((pattern) => routeLabel(s, pattern))],
-    ["Diverted", (s.diverts ?? []).map((d) => [`${d.condition} → ${d.service}`, ""])],
+    ["Clients", s.checks_clients ? [["limited by an access list", ""]] : []],
+    ["Redirect", s.redirects_to_https ? [["to HTTPS", ""]] : []],
+    ["Routes", Object.entries(s.routes ?? {}).map(([pattern, to]) => targetLabel(pattern, to, s.route_statuses?.[pattern]))],
+    ["Diverted", (s.diverts ?? []).map((d) => targetLabel(d.condition, d.service, d.status))],
     ["Paths", (s.protected_paths ?? []).map(pathLabel)],
   ].filter(([, labels]) => labels.length);
   list(e, groups, ([title]) => title, ([title]) => el("div", "", el("dt", "", title), el("dd", "labels")), (d, [, labels]) => showLabels(d.children[1], labels, 20));
@@ -418,7 +460,7 @@ function newServer() {
   }
   const button = el("button", "", "Change …");
   button.type = "button";
-  button.onclick = () => changeServer(row.service, row.server);
+  button.onclick = () => changeServer(row.service, row.server, button);
   row.querySelector(".who").append(el("b", ""), el("i", ""), el("small", ""));
   row.querySelector(".how").append(el("span", "state"), el("small", ""));
   row.querySelector(".chart").append(chart());
@@ -433,9 +475,11 @@ function showServer(row, v, s, n, top) {
   const h = seriesOf(s.name, v.number);
   const colour = serverColour(v);
   paint(row, colour === "good" || colour === "unchecked" ? "sound" : "");
-  tell(who.children[0], v.name || v.address || v.number);
+  const name = String(v.name || v.address || v.number);
+  tellAddress(who.children[0], name);
+  row.querySelector("button").setAttribute("aria-label", `Change server ${name} of ${s.name}`);
   tell(who.children[1], [v.backup && " backup", v.weight && ` weight ${v.weight}`, v.priority && ` prio ${v.priority}`].filter(Boolean).join(","));
-  tell(who.children[2], v.name ? v.address : `server ${v.number}`);
+  tellAddress(who.children[2], v.name ? v.address : `server ${v.number}`);
   tell(how.children[0], serverText(v));
   paint(how.children[0], "state " + colour);
   tell(how.children[1], checkNote(v, s));
@@ -454,9 +498,16 @@ function showServer(row, v, s, n, top) {
 
 let latest = null; // facts
 let version = null; // of the program that has sent this page
+let doubt = "Connecting"; // why the facts may be out of date; empty: they are current
+
+function render() {
+  document.body.classList.toggle("old", Boolean(doubt));
+  if (latest) show(latest);
+  else showHeadline("unknown", doubt);
+}
 
 function show(n) {
-  latest = n;
+  document.body.classList.toggle("unsure", lacksFigures(n));
   version ??= n.version;
   tell($("node"), n.node);
   showNow(n);
@@ -477,94 +528,138 @@ function showHistory(h) {
     for (const name of Object.keys(noSeries)) s[name] = Array(h.length - s[name].length).fill(null).concat(s[name]);
   }
   past = { step: h.step_seconds, omitted: h.omitted, series: new Map(h.series.map((s) => [`${s.service}/${s.server}`, s])) };
-  if (latest) show(latest);
+  render();
 }
 
 function showEvents({ events, silent }) {
   moves = events.filter((e) => e.kind === "move");
   $("happened").hidden = events.length === 0;
-  tell($("silent"), silent.length ? `without refusals on ${silent.join(", ")} (no response)` : "");
+  const missing = silent.length ? `; incomplete, since ${silent.join(", ")} did not respond` : "";
+  tell($("scope"), `in ${zoneOf(latest.time)}${missing}`);
   list($("events"), events.reverse(), (e, i) => i, () => el("li", "", el("time", ""), el("i", ""), el("span", "")), (li, e) => {
-    const at = new Date(e.time);
-    const today = at.toDateString() === new Date().toDateString();
-    tell(li.children[0], today ? at.toLocaleTimeString("en-GB") : at.toLocaleDateString("en-GB", { day: "numeric", month: "short" }) + " " + at.toLocaleTimeString("en-GB", { timeStyle: "short" }));
+    const day = e.time.slice(0, 10), clock = e.time.slice(11, 19);
+    const date = new Date(day).toLocaleDateString("en-GB", { day: "numeric", month: "short", timeZone: "UTC" });
+    tell(li.children[0], latest.time.startsWith(day) ? clock : `${date} ${clock.slice(0, 5)}`);
     tell(li.children[1], e.kind);
     tell(li.children[2], byName(e.text));
   });
 }
 
-// What is new comes by itself while somebody looks. A page in the background asks for nothing.
+// What is new comes by itself while somebody looks. A page in the background asks for nothing. Whenever the facts
+// may be out of date, the headline and the title say that the state is unknown, and nothing is green.
 
-let stream = null, heard = 0;
+const patience = 7; // seconds by which an update may be late
 
+let stream = null;
+let heard = Date.now(); // when the latest facts came
+let deadline = 0; // for the next ones
+
+function expectUpdate(seconds) {
+  deadline = Date.now() + 1000 * (seconds + patience);
+}
+
+function distrust(why) {
+  doubt = why;
+  render();
+  showLink();
+}
+
+function showLink() {
+  tell($("link"), !doubt ? "live" : latest ? `no update for ${span((Date.now() - heard) / 1000)}: data is stale` : "connecting");
+  paint($("link"), doubt && latest ? "lost" : "");
+}
+
+const unreachable = "Unknown: this node sends no updates";
+
+function receive(n) {
+  if (n.time === latest?.time) return; // a new stream begins with the node's last update, however old
+  const first = !latest;
+  latest = n;
+  heard = Date.now();
+  expectUpdate(1);
+  doubt = "";
+  render();
+  showLink();
+  if (first) $(location.hash.slice(1))?.scrollIntoView(); // the element did not exist when the page was loaded
+}
+
+// listen opens a new stream. The old one may have died without the browser's notice.
 function listen() {
+  stream?.close();
+  stream = null;
   if (document.hidden) {
-    if (stream) stream.close();
-    stream = null;
+    distrust("Not updated in the background");
     return;
   }
-  if (stream) return;
-  heard = Date.now();
+  expectUpdate(1);
   stream = new EventSource("/live");
-  stream.onmessage = (m) => {
-    heard = Date.now();
-    tell($("link"), "live");
-    paint($("link"), "");
-    document.body.classList.remove("old");
-    show(JSON.parse(m.data));
-  };
+  stream.onmessage = (m) => receive(JSON.parse(m.data));
+  stream.onerror = () => distrust(unreachable);
+  stream.addEventListener("pause", (m) => expectUpdate(+m.data));
   stream.addEventListener("history", (m) => showHistory(JSON.parse(m.data)));
   stream.addEventListener("events", (m) => showEvents(JSON.parse(m.data)));
 }
 
 setInterval(() => {
-  const silent = (Date.now() - heard) / 1000;
-  if (document.hidden || silent < 8) return;
-  tell($("link"), `no update for ${span(silent)}: data is stale`);
-  paint($("link"), "lost");
-  document.body.classList.add("old");
-  if (stream && stream.readyState === EventSource.CLOSED) { // refused, which the browser does not try again
-    stream = null;
-    listen();
-  }
+  if (document.hidden) return;
+  showLink();
+  if (Date.now() < deadline) return;
+  distrust(unreachable);
+  listen();
 }, 1000);
-document.addEventListener("visibilitychange", listen);
+
+document.addEventListener("visibilitychange", () => {
+  distrust("Connecting");
+  listen();
+});
+
+// ask returns the node's reply with its status. If there is none, the status is 0. A failure has an error.
+async function ask(path, options) {
+  let reply;
+  try {
+    reply = await fetch("/api/v1/" + path, { ...options, signal: AbortSignal.timeout(40000) }); // the node gives up sooner
+  } catch {
+    return { status: 0, error: "The node does not respond." };
+  }
+  const said = await reply.json().catch(() => ({ error: `The reply, with status ${reply.status}, cannot be read.` }));
+  return { ...said, status: reply.status };
+}
 
 // A client.
 
 $("client").onsubmit = async (event) => {
   event.preventDefault();
-  const answer = $("answer");
-  try {
-    const reply = await fetch("/api/v1/client/" + encodeURIComponent($("address").value.trim()));
-    const said = await reply.json();
-    if (said.error) answer.replaceChildren(el("p", "wrong", said.error));
-    else answer.replaceChildren(...said.services.map((s) => el("div", "", el("h3", "", `${said.client} in service ${s.service}`), el("ul", "", ...s.text.map((line) => el("li", "", byName(line, s.service)))))), el("small", "", said.note || ""));
-  } catch {
-    answer.replaceChildren(el("p", "wrong", "The node does not respond."));
-  }
+  const answer = $("answer"), address = $("address").value.trim();
+  // The browser would take "", "." and ".." for parts of the path.
+  const said = /^\.*$/.test(address) ? { error: "Enter the IP address of a client." } : await ask("client/" + encodeURIComponent(address));
+  if (said.error) answer.replaceChildren(el("p", "wrong", said.error));
+  else answer.replaceChildren(...said.services.map((s) => el("div", "", el("h3", "", `${said.client} in service ${s.service}`), el("ul", "", ...s.text.map((line) => el("li", "", byName(line, s.service)))))), el("small", "", said.note || ""));
 };
 
 // Actions. The token is in this variable and nowhere else.
 
 let token = "";
 
-async function post(path, what) {
-  try {
-    const reply = await fetch("/api/v1/" + path, {
-      method: "POST", headers: { Authorization: "Bearer " + token, "Content-Type": "application/json" }, body: JSON.stringify(what),
-    });
-    return await reply.json();
-  } catch {
-    return { error: "The node does not respond. The action may or may not have been carried out." };
-  }
+// post sends a request with a token, and signs out if the node no longer accepts the one in use.
+async function post(path, what, secret = token) {
+  const bytes = String.fromCharCode(...new TextEncoder().encode(secret)); // a header takes no other characters
+  const headers = { Authorization: "Bearer " + bytes, "Content-Type": "application/json" };
+  const said = await ask(path, { method: "POST", headers, body: JSON.stringify(what) });
+  if ((said.status === 401 || said.status === 403) && secret === token) signOut();
+  return said;
 }
+
+function signOut() {
+  token = "";
+  tell($("sign"), "Sign in with a token");
+  document.body.classList.remove("acting");
+}
+
+setInterval(() => token && !doubt && post("token", {}), 10000); // it may have been revoked
 
 $("sign").onclick = () => {
   if (token) {
-    token = "";
-    tell($("sign"), "Sign in with a token");
-    document.body.classList.remove("acting");
+    signOut();
     return;
   }
   $("secret").value = "";
@@ -576,13 +671,14 @@ $("sign").onclick = () => {
 
 $("token").querySelector("form").onsubmit = async (event) => {
   event.preventDefault();
-  token = $("secret").value.trim();
-  const who = await post("token", {});
+  const secret = $("secret").value.trim();
+  const who = await post("token", {}, secret);
+  if (!$("token").open) return; // cancelled meanwhile
   if (who.error) {
-    token = "";
     tell($("token").querySelector(".wrong"), who.error);
     return;
   }
+  token = secret;
   $("secret").value = "";
   document.body.classList.add("acting");
   tell($("sign"), `${who.name}: sign out`);
@@ -591,7 +687,7 @@ $("token").querySelector("form").onsubmit = async (event) => {
 
 for (const box of document.querySelectorAll("dialog")) box.querySelector(".cancel").onclick = () => box.close();
 
-function changeServer(service, server) {
+function changeServer(service, server, button) {
   const to = (what) => ({ service, server: server.number, ...what });
   const choices = [
     ["No new clients; known ones stay (drain)", to({ do: "drain" })],
@@ -600,28 +696,45 @@ function changeServer(service, server) {
     ["Out for an hour (blacklist)", to({ do: "out", seconds: 3600 })],
   ];
   if (server.condition.state !== "up") choices.unshift(["Back in service (ready)", to({ do: "ready" })]);
-  act(`${service}: server ${server.name || server.address}`, choices);
+  act(`${service}: server ${server.name || server.address}`, choices, button);
 }
 
-// act lets somebody choose, tells what that will do, and does it.
-function act(title, choices) {
+let turn = 0; // counts the dialogs and the choices in them, so that a late reply is recognized
+let applying = false;
+
+// An action that has been sent cannot be cancelled, so its dialog stays until the reply comes.
+function setApplying(on) {
+  const box = $("action");
+  applying = on;
+  for (const e of box.querySelectorAll("input, .cancel")) e.disabled = on;
+  tell(box.querySelector(".main"), on ? "Applying …" : "Apply");
+}
+
+$("action").oncancel = (event) => applying && event.preventDefault();
+$("action").onclose = () => applying && $("action").showModal(); // a browser obeys a second Escape in any case
+
+// act lets somebody choose, tells what that will do, and does it. Then the focus goes to home.
+function act(title, choices, home) {
   const box = $("action"), form = box.querySelector("form");
   const sentence = box.querySelector(".sentence"), wrong = box.querySelector(".wrong"), go = box.querySelector(".main");
   let chosen = null;
-  const choose = async (what) => {
-    chosen = what;
+  const reset = (error) => {
     go.disabled = true;
-    tell(wrong, "");
+    tell(sentence, "");
+    tell(wrong, error);
+    return ++turn;
+  };
+  const choose = async (what, error = "") => {
+    const mine = reset(error);
     const said = await post("preview", what);
-    if (chosen !== what) return;
+    if (turn !== mine) return;
+    chosen = { ...what, basis: said.basis };
     tell(sentence, byName(said.text || ""));
-    tell(wrong, said.error || "");
+    tell(wrong, error || said.error || "");
     go.disabled = Boolean(said.error);
   };
+  reset("");
   tell(box.querySelector("h2"), title);
-  tell(sentence, "");
-  tell(wrong, "");
-  go.disabled = true;
   box.querySelector(".choices").replaceChildren(...(choices.length < 2 ? [] : choices.map(([text, what]) => {
     const input = el("input", "");
     input.type = "radio";
@@ -633,11 +746,20 @@ function act(title, choices) {
   form.onsubmit = async (event) => {
     event.preventDefault();
     go.disabled = true;
+    setApplying(true);
     const said = await post("act", chosen);
-    if (said.error) tell(wrong, said.error);
-    else box.close();
+    setApplying(false);
+    if (!said.error) {
+      box.close();
+      home.focus();
+      return;
+    }
+    box.querySelector(".cancel").focus();
+    if (said.status === 409) choose(chosen, said.error); // refused: show what it would do now
+    else tell(wrong, said.status ? said.error : said.error + " The action may or may not have been carried out.");
   };
   box.showModal();
 }
 
+render();
 listen();
