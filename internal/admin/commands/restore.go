@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
-	"os"
 	"slices"
 	"time"
 
@@ -42,9 +40,9 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	var err error
 	if path == backupStream {
 		path = "standard input"
-		b, err = io.ReadAll(io.LimitReader(r.input, backupMax)) // a longer one fails its checksum
+		b, err = loadBackup(r.input, 0)
 	} else {
-		b, err = readFile(path)
+		b, err = loadBackupFile(path)
 	}
 	if err != nil {
 		return "", err
@@ -59,7 +57,7 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	h.CatchUp(ctx) // a change that the view lacks would not be undone
 	have, skipsClients := h.State.View(), head.Clients && r.force
 	head.Clients = head.Clients && !skipsClients
-	ops := append(state.Diff(have, v), state.MissingBans(have, v, state.At(time.Now()))...)
+	ops := append(settingsToRestore(have, v), state.MissingBans(have, v, state.At(time.Now()))...)
 	changes, clients, left := len(ops), 0, 0
 	certificates, undecryptable := h.Certificates.Restore(have, v)
 	stored, err := h.restoreRevision(ctx, r, have, v)
@@ -113,18 +111,24 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	return text, nil
 }
 
-// readFile reads a regular file of at most backupMax bytes.
-func readFile(path string) ([]byte, error) {
-	info, err := os.Stat(path) // opening a pipe would wait
-	switch {
-	case err != nil:
-		return nil, err
-	case !info.Mode().IsRegular():
-		return nil, fmt.Errorf("%s is not a regular file", path)
-	case info.Size() > backupMax:
-		return nil, fmt.Errorf("%s: %d bytes exceed the limit of %d", path, info.Size(), backupMax)
+// settingsToRestore returns the operations that give the state have the settings of a backup. A backup from
+// below state.ConnectLevel keeps its tunnels, as it would at the rise of the level.
+func settingsToRestore(have, backup *state.View) []state.Op {
+	ops := state.Diff(have, backup)
+	if have.Level() < state.ConnectLevel {
+		return ops
 	}
-	return os.ReadFile(path)
+	for _, op := range backup.KeepTunnels() {
+		keep := op.(state.Set)
+		ops = slices.DeleteFunc(ops, func(o state.Op) bool {
+			set, ok := o.(state.Set)
+			return ok && set.Service == keep.Service && set.Option == keep.Option
+		})
+		if s := have.Service(keep.Service); s == nil || s.HTTP.Connect != state.ConnectKept {
+			ops = append(ops, keep)
+		}
+	}
+	return ops
 }
 
 // clientBytes is the largest encoded size of a known client in a command.

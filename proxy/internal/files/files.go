@@ -3,6 +3,7 @@
 package files
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -16,26 +17,56 @@ import (
 
 // Read reads a file of at most limit bytes. It accepts only a regular file, since a pipe could block.
 func Read(name string, limit int64) ([]byte, error) {
-	info, err := os.Stat(name)
+	f, size, err := open(name, limit)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	all := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	if _, err := all.ReadFrom(io.LimitReader(f, limit+1)); err != nil { // the file may be growing
+		return nil, Error(name, err)
+	}
+	if int64(all.Len()) > limit {
+		return nil, tooLong(name, limit)
+	}
+	return all.Bytes(), nil
+}
+
+// ReadTail is Read for the last n bytes of the file, or all of a shorter one. It lets a caller recognize a
+// large file of the wrong kind without holding it in memory.
+func ReadTail(name string, limit, n int64) ([]byte, error) {
+	f, size, err := open(name, limit)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	tail, err := io.ReadAll(io.NewSectionReader(f, max(size-n, 0), n))
 	if err != nil {
 		return nil, Error(name, err)
 	}
-	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("read %s: is not a regular file", name)
+	return tail, nil
+}
+
+// open opens a regular file of at most limit bytes, and returns its size. The caller closes the file.
+func open(name string, limit int64) (*os.File, int64, error) {
+	info, err := os.Stat(name)
+	switch {
+	case err != nil:
+		return nil, 0, Error(name, err)
+	case !info.Mode().IsRegular():
+		return nil, 0, fmt.Errorf("read %s: is not a regular file", name)
+	case info.Size() > limit:
+		return nil, 0, tooLong(name, limit)
 	}
 	f, err := os.Open(name)
 	if err != nil {
-		return nil, Error(name, err)
+		return nil, 0, Error(name, err)
 	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, limit+1))
-	if err != nil {
-		return nil, Error(name, err)
-	}
-	if int64(len(b)) > limit {
-		return nil, fmt.Errorf("read %s: is longer than %d bytes", name, limit)
-	}
-	return b, nil
+	return f, info.Size(), nil
+}
+
+func tooLong(name string, limit int64) error {
+	return fmt.Errorf("read %s: is longer than %d bytes", name, limit)
 }
 
 // Error returns the error for a failed read of a file, with the file's name in it only once.

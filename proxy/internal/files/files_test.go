@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"time"
 )
@@ -28,6 +29,36 @@ func TestRead(t *testing.T) {
 		if _, err := Read(c.name, 4); err == nil || err.Error() != c.want {
 			t.Errorf("got %v, want %s", err, c.want)
 		}
+	}
+}
+
+func TestALargeFileIsRefusedUnread(t *testing.T) {
+	const limit = 64 << 20
+	name := filepath.Join(t.TempDir(), "a")
+	if err := errors.Join(os.WriteFile(name, nil, 0o600), os.Truncate(name, limit+1)); err != nil {
+		t.Fatal(err)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := Read(name, limit)
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; err == nil || allocated > 1<<20 {
+		t.Errorf("got %v after allocating %d bytes, want an error at once", err, allocated)
+	}
+}
+
+func TestReadTail(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "a")
+	if err := os.WriteFile(name, []byte("12345"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for n, want := range map[int64]string{2: "45", 5: "12345", 9: "12345"} {
+		if got, err := ReadTail(name, 5, n); err != nil || string(got) != want {
+			t.Errorf("the last %d bytes: got %q and %v, want %q", n, got, err, want)
+		}
+	}
+	if _, err := ReadTail(name, 4, 2); err == nil {
+		t.Error("a file beyond the limit is accepted")
 	}
 }
 

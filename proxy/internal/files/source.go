@@ -1,7 +1,6 @@
 package files
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -50,7 +49,7 @@ func (s Source) Read(name string, limit int64) ([]byte, error) {
 	case !ok:
 		return nil, Error(name, fs.ErrNotExist)
 	case int64(len(b)) > limit:
-		return nil, fmt.Errorf("read %s: is longer than %d bytes", name, limit)
+		return nil, tooLong(name, limit)
 	default:
 		return slices.Clone(b), nil
 	}
