@@ -41,9 +41,13 @@ type cluster struct {
 	*lab.Lab
 	bin  string
 	pens map[*lab.Node]*lab.Process
+
+	token string // for the status page; may be empty
 }
 
-// install gives every node the same pen.conf and a new key.
+func (c cluster) tokenFile() string { return filepath.Join(c.Dir, "tokens") }
+
+// install gives every node the same pen.conf, a new key and the token.
 func (c cluster) install(ctx context.Context, conf string) error {
 	key, err := c.Nodes[0].Run(ctx, filepath.Join(c.bin, "pen"), "--genkey")
 	if err != nil {
@@ -57,7 +61,10 @@ func (c cluster) install(ctx context.Context, conf string) error {
 			return err
 		}
 	}
-	return nil
+	if c.token == "" {
+		return nil
+	}
+	return os.WriteFile(c.tokenFile(), []byte("demo operate "+c.token+"\n"), 0o600)
 }
 
 // start runs pen on a node. Without -u, root's pen would not open the control socket.

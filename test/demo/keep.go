@@ -3,8 +3,11 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"fmt"
+	"io"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -29,10 +32,55 @@ func (d demo) keep(ctx context.Context, page net.Listener) error {
 	defer wg.Wait()
 	wg.Go(func() { relay(ctx, page, nodes) })
 	d.hints(holder, nodes[0], page.Addr())
+	typed := make(chan string)
+	go readLines(os.Stdin, typed) // not waited for: a read from a terminal cannot be interrupted
 	for i := 0; sleep(ctx, 100*time.Millisecond) == nil; i++ {
+		select {
+		case line := <-typed:
+			d.obey(line)
+		default:
+		}
 		_, _, _ = d.Fetch(i % clients) // the user may be breaking the cluster on purpose
 	}
 	return nil
+}
+
+func readLines(r io.Reader, to chan<- string) {
+	for lines := bufio.NewScanner(r); lines.Scan(); {
+		to <- lines.Text()
+	}
+}
+
+// obey carries out a line that the user has typed.
+func (d demo) obey(line string) {
+	actions := map[string]func() error{}
+	for _, n := range d.Nodes {
+		actions["unplug "+n.Name] = n.LinkDown
+		actions["plug "+n.Name] = n.LinkUp
+		actions["start "+n.Name] = func() error { return d.startAgain(n) }
+	}
+	for _, s := range d.Servers {
+		actions["start "+s.Name] = s.Start
+		actions["stop "+s.Name] = func() error {
+			s.Stop()
+			return nil
+		}
+	}
+	do := actions[strings.Join(strings.Fields(line), " ")]
+	if do == nil {
+		d.say("Expected one of: %s", strings.Join(slices.Sorted(maps.Keys(actions)), ", "))
+	} else if err := do(); err != nil {
+		d.say("%v", err)
+	} else {
+		d.say("Done.")
+	}
+}
+
+func (d demo) startAgain(n *lab.Node) error {
+	if !d.pens[n].Ended() {
+		return fmt.Errorf("%s still runs: kill %d", n.Name, d.pens[n].Pid)
+	}
+	return d.start(n)
 }
 
 func (d demo) hints(holder, standby *lab.Node, page net.Addr) {
@@ -48,6 +96,7 @@ func (d demo) hints(holder, standby *lab.Node, page net.Addr) {
 	}
 	d.say(`
 The status page is at http://%[1]s/
+To act there, sign in with the token %[10]s
 
 Try these in another terminal%[2]s:
 
@@ -60,12 +109,17 @@ Try these in another terminal%[2]s:
     kill -9 PID               # %[5]s
 
 PENCTL names the socket of %[6]s; the other nodes' directories are beside its own.
-To send a request, or to pull the cable of %[11]s, the holder:
+To send a request:
 
 %[7]s    ip netns exec %[8]s curl http://%[9]s/
-    ip netns exec %[10]s ip link set eth0 down
+
+Type these here, with any server or node:
+
+    stop web2      # and: start web2
+    unplug %[11]s    # pulls the cable of the holder; and: plug %[11]s
+    start %[11]s     # after you have killed it
 
 The cluster runs until Ctrl-C.`,
 		page, who, d.bin, control(standby), strings.Join(pids, ", "),
-		standby.Name, enter, d.ClientNamespace(), lab.VIP, holder.Namespace, holder.Name)
+		standby.Name, enter, d.ClientNamespace(), lab.VIP, d.token, holder.Name)
 }

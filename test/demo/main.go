@@ -11,6 +11,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -102,6 +103,9 @@ func show(ctx context.Context, out io.Writer, bin string, page *net.TCPListener)
 		cluster: cluster{Lab: l, bin: bin, pens: map[*lab.Node]*lab.Process{}},
 		out:     out,
 		survive: !inUserNamespace(),
+	}
+	if page != nil {
+		d.token = rand.Text()
 	}
 	if inUserNamespace() {
 		d.say(userNamespaceLimits)

@@ -33,6 +33,7 @@ func TestMain(m *testing.M) {
 // program is the demonstration in a process of its own.
 type program struct {
 	*exec.Cmd
+	in  io.Writer
 	out *bufio.Reader
 }
 
@@ -48,6 +49,9 @@ func start(t *testing.T, as *syscall.SysProcAttr, args ...string) program {
 		t.Fatal(err)
 	}
 	p.out = bufio.NewReader(out)
+	if p.in, err = p.StdinPipe(); err != nil {
+		t.Fatal(err)
+	}
 	if err := p.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -211,14 +215,14 @@ func TestKeep(t *testing.T) {
 			penctl("rollback")
 			awaitPage(t, url+"api/v1", `"web2"`)
 
-			if as == nil {
-				hint := strings.Fields(find(`(ip netns .* eth0 down)`))
-				if out, err := exec.Command(hint[0], hint[1:]...).CombinedOutput(); err != nil {
-					t.Fatalf("%s: %v\n%s", hint, err, out)
-				}
-				awaitPage(t, url+"api/v1", `"last_move":{"from":"`+find(`cable of (pen\d)`))
-				penctl("rebalance") // it needs a quorum
-			}
+			checkToken(t, url, find(`the token (\S+)`))
+			fmt.Fprintln(p.in, find(`(stop web\d)`))
+			awaitPage(t, url+"api/v1", `"server_down"`)
+			fmt.Fprintln(p.in, find(`(start web\d)`))
+			fmt.Fprintln(p.in, find(`(unplug pen\d)`))
+			awaitPage(t, url+"api/v1", `"last_move":{"from":"`+find(`unplug (pen\d)`))
+			penctl("rebalance") // it needs a quorum
+			fmt.Fprintln(p.in, find(`: (plug pen\d)`))
 
 			// The relay has led to this node so far.
 			pid, _ := strconv.Atoi(find(find(`socket of (pen\d)`) + `: (\d+)`))
@@ -227,6 +231,9 @@ func TestKeep(t *testing.T) {
 			}
 			poll.Until(t, patience, func() bool { return syscall.Kill(pid, 0) != nil }, "the node still runs")
 			awaitPage(t, url+"api/v1", `"web2"`)
+			awaitPage(t, url+"api/v1", `"node_down","severe":false,"node":"`+find(`socket of (pen\d)`))
+			fmt.Fprintln(p.in, "start", find(`socket of (pen\d)`))
+			awaitPage(t, url+"api/v1", "3 of 3 alive")
 
 			// An open page must not keep the demo from ending.
 			live, err := http.Get(url + "live")
@@ -237,6 +244,23 @@ func TestKeep(t *testing.T) {
 			p.Process.Signal(syscall.SIGINT)
 			p.end(t)
 		})
+	}
+}
+
+func checkToken(t *testing.T, url, token string) {
+	t.Helper()
+	r, err := http.NewRequest(http.MethodPost, url+"api/v1/token", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set("Authorization", "Bearer "+token)
+	reply, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reply.Body.Close()
+	if reply.StatusCode != http.StatusOK {
+		t.Errorf("signing in: %s", reply.Status)
 	}
 }
 

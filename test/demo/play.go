@@ -56,6 +56,9 @@ func (d demo) form(ctx context.Context) error {
 		conf += surviveAddress
 		d.prepareSurvive()
 	}
+	if d.token != "" {
+		conf += "control_tokens " + d.tokenFile() + "\n"
+	}
 	d.say("Three nodes start, each with this pen.conf:\n")
 	d.quote(conf)
 	if err := d.install(ctx, conf); err != nil {

@@ -36,6 +36,7 @@ func inUserNamespace() bool { return os.Getenv(insideVariable) != "" }
 // It passes page on, unless that is nil.
 func rerunInUserNamespace(ctx context.Context, page *net.TCPListener) error {
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
+	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
 	cmd.Env = append(os.Environ(), insideVariable+"=1")
