@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"syscall"
+
+	"pen/internal/base/plaintext"
 )
 
 const defaultKeepalivedFile = "/etc/keepalived/keepalived.conf"
@@ -120,7 +122,7 @@ func (c *keepalivedConfig) text(file string) (string, error) {
 	}
 	defer f.Close()
 	b, err := io.ReadAll(io.NewSectionReader(f, 0, info.Size()))
-	return string(b), err
+	return plaintext.Of(b), err
 }
 
 // count accounts for one more file or directory.
