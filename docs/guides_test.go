@@ -23,7 +23,7 @@ func TestREADMELinksToEveryPage(t *testing.T) {
 }
 
 // TestEveryLineOfAnExampleActs checks each example that has a listener, with its section's lines for
-// pen.conf. Parts of a file are checked as if it had the edition.
+// pen.conf.
 func TestEveryLineOfAnExampleActs(t *testing.T) {
 	const cluster = "cluster shop\npeers 10.0.0.11 10.0.0.12 10.0.0.13\nvip 10.0.0.10/24\n"
 	noLookup := func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }
@@ -42,7 +42,7 @@ func TestEveryLineOfAnExampleActs(t *testing.T) {
 				}
 				found++
 				for _, f := range (config.Checker{}).Examine(plan, statements) {
-					if f.Idle || f.AcrossRoute {
+					if f.Idle || f.Strict {
 						t.Errorf("%s: %s in\n%s", page, f.What, example)
 					}
 				}

@@ -15,8 +15,10 @@ func (s *Statement) Judge(before *state.View, c state.Command, local *Local) Rep
 		return nil // the change reports the error
 	}
 	last, now := examineState(before, local, nil), examineState(after, local, []Statement{*s})
-	known := last.findings.Strict()
-	found := slices.DeleteFunc(now.findings.Strict().LenientFor(known), func(f Finding) bool { return f.Severity != SeverityError })
+	found := slices.DeleteFunc(now.findings.LenientFor(last.findings), func(f Finding) bool {
+		isAdded := f.Strict && f.Severity == SeverityError
+		return !isAdded && (!f.Idle || !declarations[s.Keyword.Name].guards)
+	})
 	if s.prepares(now) {
 		for i := range found {
 			if found[i].Idle {

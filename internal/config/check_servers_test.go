@@ -41,8 +41,8 @@ func noticeWith(t *testing.T, file, text string) bool {
 		if !strings.Contains(f.What, text) {
 			continue
 		}
-		if f.Severity != SeverityWarning || !f.Aside || f.Line == 0 {
-			t.Errorf("%q: got %+v, want a warning beside the reply, with its line", file, f)
+		if f.Severity != SeverityWarning || f.Line == 0 {
+			t.Errorf("%q: got %+v, want a warning with its line", file, f)
 		}
 		return true
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/base/textfmt"
 	"pen/state"
 )
 
@@ -235,7 +236,7 @@ func (a *arguments) command(text string) {
 	case reply != nil && reply.Text != "":
 		a.Statements = append(a.Statements, refusal(text, reply.Text))
 	case reply != nil && reply.Log != "":
-		a.Notices = append(a.Notices, escapeControl(reply.Log))
+		a.Notices = append(a.Notices, textfmt.EscapeControls(reply.Log))
 	case reply != nil:
 	case s.Keyword.Name == "include":
 		f := fileParser{parser: newParser(InFile)}

@@ -70,7 +70,7 @@ func (d *Draft) Comment(service, text string) { d.addText(service, "# "+text) }
 func (d *Draft) Block(service, text string) { d.addText(service, Unresolved+" "+text) }
 
 func (d *Draft) addText(service, text string) {
-	text = textfmt.Truncate(escapeControl(strings.ReplaceAll(text, "\n", " ")), MaxLine)
+	text = textfmt.Truncate(textfmt.EscapeControls(strings.ReplaceAll(text, "\n", " ")), MaxLine)
 	if service == "" {
 		d.head = append(d.head, text)
 		return

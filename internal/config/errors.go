@@ -2,10 +2,9 @@ package config
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
+
+	"pen/internal/base/textfmt"
 )
 
 // Pos is a place in a text. Line and Column count from 1, Column in bytes.
@@ -54,30 +53,8 @@ func (e *Error) Error() string {
 	if e.Hint != "" {
 		fmt.Fprintf(&b, ", did you mean %q", e.Hint)
 	}
-	return escapeControl(b.String())
+	return textfmt.EscapeControls(b.String())
 }
-
-// escapeControl escapes control characters in Go syntax, so that a terminal does not interpret
-// them: most messages quote file names or user input.
-func escapeControl(message string) string {
-	if !strings.ContainsFunc(message, isControlChar) && utf8.ValidString(message) {
-		return message
-	}
-	var b strings.Builder
-	for len(message) > 0 {
-		r, size := utf8.DecodeRuneInString(message)
-		if part := message[:size]; isControlChar(r) || (r == utf8.RuneError && size == 1) {
-			b.WriteString(strings.Trim(strconv.Quote(part), `"`))
-		} else {
-			b.WriteString(part)
-		}
-		message = message[size:]
-	}
-	return b.String()
-}
-
-// isControlChar reports whether r has to be escaped in a message.
-func isControlChar(r rune) bool { return r != '\n' && r != '\t' && !unicode.IsPrint(r) }
 
 // Errors are all errors of one parse, in the order of the text.
 type Errors []*Error

@@ -73,7 +73,9 @@ func TestExamplesOfKeywordsPassTheCheck(t *testing.T) {
 	before := map[string]string{ // by keyword, else by topic
 		"http": site + "http\n", "routes": site + "http\n", "tls": site + "ssl_certificate a.pem\n",
 		"cluster": address + site, "addresses": address + site, "moves": address + site, "tracking": address + site,
-		"divert":  "service api\nserver a 10.0.0.2:80\nservice www\nlisten 80\nhttp\nserver a 10.0.0.1:80\n",
+		"divert":          "service api\nserver a 10.0.0.2:80\nservice www\nlisten 80\nhttp\nserver a 10.0.0.1:80\n",
+		"ssl_certificate": site, "ssl_key": site,
+		"ssl_servers_ca_file": site + "ssl_servers verify\n", "ssl_servers_name": site + "ssl_servers verify\n",
 		"anycast": cluster + site, "stored_config": cluster + "control /run/pen/ctl\n",
 		"client_from": site + "http\nacl cdn permit 198.51.100.0/24\n", "request_rate": site + "http\n", "restrictions": site + "http\n",
 	}
@@ -87,12 +89,19 @@ func TestExamplesOfKeywordsPassTheCheck(t *testing.T) {
 			continue // TestCommandsAreUnderstood in docs also knows what penctl adds
 		}
 		page, n := k.note()
-		text := cmp.Or(before[k.Name], before[page.name], site) + strings.Join(n.fields[fieldExample], "\n") + "\n"
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
+		examples := n.fields[fieldExample]
+		areAlternatives := !k.Repeatable && !slices.ContainsFunc(examples, func(line string) bool { return keywordOf(line) != k.Name })
+		if !areAlternatives {
+			examples = []string{strings.Join(examples, "\n")}
 		}
-		if report := (Checker{Starting: true}).Check(t.Context(), line); !report.OK() {
-			t.Errorf("%s: %v", k.Name, report)
+		for _, example := range examples {
+			text := cmp.Or(before[k.Name], before[page.name], site) + example + "\n"
+			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if report := (Checker{}).Check(t.Context(), line); !report.OK() {
+				t.Errorf("%s: %v", k.Name, report)
+			}
 		}
 	}
 }

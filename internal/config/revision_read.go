@@ -67,9 +67,6 @@ func (c *collector) parse(main string) ([]Statement, error) {
 	c.Files = state.Files{Main: main, Texts: map[string][]byte{}, Data: map[string][]byte{}}
 	f := fileParser{parser: newParser(InFile), revision: c}
 	f.open(main, Pos{File: main})
-	if len(f.errs) == 0 && !slices.ContainsFunc(f.statements, func(s Statement) bool { return s.unusedDefaults == nil }) {
-		f.addError(&Error{Pos: Pos{File: main}, What: "it has no settings, and would remove all services"})
-	}
 	return f.statements, f.errs.orNil()
 }
 

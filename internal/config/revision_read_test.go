@@ -52,7 +52,7 @@ var revisionCases = map[string]string{
 	"ssl_certificate odd":                   "unprintable",
 	"http\nssl_key none":                    "site:2:1: ssl_key: file does not exist",
 	"notify /bin/true":                      "each node's own file",
-	"# nothing":                             "would remove all services",
+	"# nothing":                             "[site] []",
 	"ssl_key large":                         "exceeds its limit",
 	"ssl_ca_path many":                      "exceeds its limit",
 }

@@ -26,7 +26,7 @@ var weightedRoundRobinKeyword = Keyword{
 // With `hash` or `weighted_roundrobin`, weight 0 gets no clients beside other weights. So that
 // weighting one server does not disable the rest, the command that introduces weights also sets
 // weight 1 on the servers without an explicit weight. This is done in the command and not in server
-// selection, because all nodes, including older versions, select from the state alone. With
+// selection, because all nodes select from the state alone. With
 // `weight` the original's rule applies, even to weights set before it was turned on.
 
 // explicitWeights is the set of servers whose weight was set explicitly, even to 0.

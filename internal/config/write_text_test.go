@@ -142,7 +142,7 @@ func TestWhatIsWrittenReadsBackAsTheSameState(t *testing.T) {
 			WebStats:   rapid.SampledFrom([]string{"", "/run/pen.html"}).Draw(t, "web_stats"),
 			StartLines: map[string]string{"user": "user nobody", "foreground": "foreground"},
 			Mentioned: rapid.SampledFrom([]*Mentioned{
-				nil, newMentioned(read(t, "listen 80")), newMentioned(read(t, "blacklist 5\nno acl 3\nservice s-0\nidle_timeout 4")),
+				nil, MentionedIn(read(t, "listen 80")), MentionedIn(read(t, "blacklist 5\nno acl 3\nservice s-0\nidle_timeout 4")),
 			}).Draw(t, "said"),
 		}
 		var b strings.Builder
@@ -194,9 +194,7 @@ acl office permit country DE
 
 listen 8080
 client_acl 1
-tracking 3600
 idle_timeout 60
-on_down_after 30
 server 0 address 10.0.1.1 port 80
 server 1 address 10.0.1.2 port 80 max 10 name web2
 
@@ -204,7 +202,6 @@ service mail
 listen 0.0.0.0:25
 protocol udp
 roundrobin
-tracking 3600
 server 0 address 10.0.1.1 port 25
 emergency 10.0.1.9:25
 `
@@ -278,16 +275,12 @@ metrics 9100
 roundrobin
 server 0 acl 0 address 127.0.0.1 port 81 max 0 hard 0 weight 0 prio 0
 timeout 9
-tracking 3600
 listen 8080
 idle_timeout 60
-on_down_after 30
 service mail
 roundrobin
 server 0 acl 0 address 10.0.1.1 port 25 max 0 hard 0 weight 0 prio 0
-tracking 3600
 listen 0.0.0.0:25
-on_down_after 30
 metrics 9100
 `)
 	changed := lines("blacklist 30", "timeout 3", "no roundrobin", "idle_timeout 0", "tracking 9", "tracking 0", "acl 4 permit 10.0.0.0/8", "debug 2",
@@ -299,17 +292,13 @@ debug 2
 no roundrobin
 server 0 acl 0 address 127.0.0.1 port 81 max 0 hard 0 weight 0 prio 0
 timeout 3
-tracking 0
 listen 8080
 idle_timeout 0
-on_down_after 30
 service mail
 no roundrobin
 server 0 acl 0 address 10.0.1.1 port 25 max 0 hard 0 weight 0 prio 0
-tracking 3600
 listen 0.0.0.0:25
 idle_timeout 7
-on_down_after 30
 metrics 9100
 `)
 }

@@ -11,7 +11,7 @@ import (
 // replies checks that the reply to a command has all of want.
 func (w *world) replies(command string, want ...string) {
 	w.t.Helper()
-	w.wantIn(command, w.ask(command), want...)
+	w.wantIn(command, w.sendOnce(command, noUpload), want...)
 }
 
 func (w *world) wantIn(command, reply string, want ...string) {
@@ -52,7 +52,7 @@ func TestEveryNodeChecksAChange(t *testing.T) {
 		w.stopNode(2)
 		w.replies("conn_max 9500", "9500\nwarning: node", "has not checked")
 		for _, command := range []string{"server 0 state maint", "ban 192.0.2.1", "cluster drain $OTHER"} {
-			if reply := w.works(command); strings.Contains(reply, "checked") {
+			if reply := w.sendOnce(command, noUpload); strings.Contains(reply, "checked") {
 				w.t.Errorf("%s has asked the other nodes: %s", command, reply)
 			}
 		}

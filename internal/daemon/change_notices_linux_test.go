@@ -30,13 +30,9 @@ func TestNoticesAboutLinesWithoutEffect(t *testing.T) {
 
 		w.writeFile("acl office permit 10.9.0.0/16 / service green / server a 127.0.0.1:2 / client_acl office")
 		_, err := d.Reload(ctx, "test", false)
-		want(err, "has no effect without listen or a route", true)
-
-		w.writeFile()
-		w.works("reload")
-		w.writeFile("acl bad permit 10.9.0.0/16 / acl bad deny 10.6.0.0/16 / client_acl bad")
+		want(err, "has no effect without listen or a route", false)
 		_, err = d.Reload(ctx, "test", false)
-		want(err, "admits all unlisted clients", true)
+		want(err, "has no effect without listen or a route", true)
 
 		w.writeFile()
 		w.works("reload")
@@ -54,7 +50,7 @@ func TestNoticesAboutLinesWithoutEffect(t *testing.T) {
 	})
 }
 
-func TestANewWarningAboutReleasedLinesStaysOutOfTheReply(t *testing.T) {
+func TestAWarningStaysOutOfTheReply(t *testing.T) {
 	const warning = "final semicolon"
 	inWorld(t, single, false, func(w *world) {
 		w.changeOver()

@@ -111,9 +111,15 @@ func (f *fileSettings) logConflicts(log *slog.Logger) {
 	}
 }
 
-// planStart returns the plan for a start with the command line and these statements of the file.
+// planStart returns the plan for a start with the command line and these statements of the file,
+// and keeps them as the node's own text.
 func (f *fileSettings) planStart(ctx context.Context, file []config.Statement) (*config.Plan, error) {
-	return f.planner(nil).Plan(ctx, f.line.With(file))
+	statements := f.line.With(file)
+	plan, err := f.planner(nil).Plan(ctx, statements)
+	if err == nil {
+		f.own.Store(examineText(plan, statements))
+	}
+	return plan, err
 }
 
 // planner plans for an empty state. An unresolvable name is no error, but listed in the plan.

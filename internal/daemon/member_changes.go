@@ -131,9 +131,6 @@ func (m *member) followsDNS() bool { return m.standing().verdict(jobDNS) != refu
 // withLevel refuses a command that needs a higher state level. Only the leader raises the level,
 // once all nodes support it.
 func (m *member) withLevel(c state.Command) (state.Command, error) {
-	if m.node.View().Level() < state.BaseLevel { // see raiseStoredLevel
-		c.Ops = slices.Insert(slices.Clone(c.Ops), 0, state.Op(state.SetLevel{Level: state.BaseLevel}))
-	}
 	return c, m.requireLevel(state.RequiredLevel(c.Ops))
 }
 

@@ -371,7 +371,7 @@ func (w *world) startNode(i int) {
 	if w.situation == leaderless {
 		d.committer = arranger{d.node.(*member), w}
 	}
-	seed, err := d.file.seed(plan, "start")
+	seed, err := d.node.firstCommand(plan)
 	must(err)
 	must(d.openPorts(ctx, seed, d.local.Load(), nil))
 	must(d.node.start(ctx, seed))

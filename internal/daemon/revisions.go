@@ -181,6 +181,10 @@ func (d *daemon) mergeDraft(ctx context.Context, now reload.State, r revision.Re
 	if err := judgeDraft(r, text, last); err != nil {
 		return nil, err
 	}
+	// A redirection that has failed leaves a file without a single byte.
+	if main := draft.Files.Main; len(draft.Files.Texts[main]) == 0 && last != nil && last.plan.Listening() && !r.Rollback {
+		return nil, fmt.Errorf("%s is empty, and would remove all services: if that is intended, put a comment into it", main)
+	}
 	tellOfFindings(ctx, slices.DeleteFunc(text.findings, isAboutOwnFile), r.Replaces())
 	if last != nil {
 		now.NewLines = reload.NewLines(last.plan, plan)

@@ -59,8 +59,8 @@ func TestAnsible(t *testing.T) {
 	if out := play("--check", "--diff"); strings.Count(out, "changed=0") != len(s.nodes) {
 		t.Errorf("a dry run finds a change:\n%s", out)
 	}
-	const idle = `{"pen_edition": "", "pen_settings": ["ssl_servers_ca_file www.pem"]}`
-	if out := play("-e", idle, "--start-at-task", "Write the file"); !strings.Contains(out, "ssl_servers_ca_file") {
+	const idle = `{"pen_settings": ["discover_keep 9"]}`
+	if out := play("-e", idle, "--start-at-task", "Write the file"); !strings.Contains(out, "discover_keep has no effect") {
 		t.Errorf("want a warning of the line without effect, got:\n%s", out)
 	}
 
@@ -76,9 +76,6 @@ func TestAnsible(t *testing.T) {
 	}
 	if out := play("-e", stored, "--start-at-task", "Apply the services"); strings.Contains(out, "changed=1") || strings.Contains(out, "warning: ") {
 		t.Errorf("the second apply changes something, or warns:\n%s", out)
-	}
-	if out := s.nodes[0].inside("penctl service default tracking"); !strings.Contains(out, "3600") {
-		t.Errorf("got tracking %s, want that of the inventory's edition", out)
 	}
 	s.nodes[0].inside("cd /etc/pen && (cat site.conf; echo timeout 9) >other.conf && penctl replace site.conf=other.conf")
 	if out := play("-e", stored, "--start-at-task", "Apply the services"); !strings.Contains(out, "penctl replace site.conf=FILE") {

@@ -31,7 +31,7 @@ func recipe(t testing.TB, heading string) (own, shared string) {
 	own = blocks(t, string(page), "pen")[0]
 	for _, text := range blocks(t, first(t, "(?ms)^## "+regexp.QuoteMeta(heading)+"$(.*?)(?:^## |\\z)", page), "pen") {
 		switch {
-		case strings.HasPrefix(text, "edition "):
+		case shared == "" && strings.Contains("\n"+text, "\nlisten "):
 			shared = text
 		case strings.Contains(text, "stored_config"):
 			own = text

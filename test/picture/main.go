@@ -34,8 +34,7 @@ stored_config
 web 8080
 timing vm # a busy machine must not add moves of its own
 `
-	siteConf = `edition 2027.1
-service site
+	siteConf = `service site
 listen 80
 http
 health http /health 200

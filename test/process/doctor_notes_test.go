@@ -220,20 +220,6 @@ func TestAnUnrecognizedNamePointsToHealthHost(t *testing.T) {
 	d.awaitReply("doctor", "unrecognized name", "mend: set `health_host NAME`")
 }
 
-func TestDoctorReportsAMisplacedAccessLine(t *testing.T) {
-	t.Parallel()
-	for first, want := range map[string]string{"edition 2027": "in spite of this line", "# no edition": "note: {dir}/conf:3:1"} {
-		d := place(t)
-		d.startWithLines(first + "; acl office permit 192.0.2.0/24; client_acl office; service site; listen {listen}; server web1 {a}")
-		d.awaitReply("doctor", d.expand([]string{want, "conf:3:1: client_acl has no effect"})...)
-	}
-	s := newIncidentSite(t, "")
-	s.lines = []string{"acl office permit 192.0.2.0/24", "client_acl office", "service site", "listen {listen}", "server web1 {a}"}
-	s.launch()
-	s.run("apply " + s.save())
-	s.awaitReply("doctor", "note: site.conf:2:1: client_acl has no effect")
-}
-
 func TestCheckWarnsOfTLSThatOnlyTheCheckHas(t *testing.T) {
 	t.Parallel()
 	for lines, want := range map[string]bool{

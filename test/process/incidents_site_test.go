@@ -134,7 +134,7 @@ type incidentSite struct {
 func newIncidentSite(t *testing.T, lines string) *incidentSite {
 	s := &incidentSite{daemon: place(t), root: issue(t, nil, "root", oneYear), scheme: "http"}
 	s.control, s.intermediate = filepath.Join(s.dir, "ctl"), issue(t, s.root, "intermediate", oneYear)
-	s.lines = strings.Split("edition 2027; listen "+s.address()+"; "+lines, "; ")
+	s.lines = strings.Split("listen "+s.address()+"; "+lines, "; ")
 	s.write("pen.conf", "stored_config\n")
 	s.write("root.pem", s.root.pem())
 	s.write("other.pem", issue(t, nil, "other", oneYear).pem())

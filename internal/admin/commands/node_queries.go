@@ -28,7 +28,7 @@ func (h *Handler) forwardToHolder(ctx context.Context, r request) bool {
 		return false
 	}
 	reply, err := h.node.Query(ctx, s.Holder, queryHolder+h.Author(r.by)+"\n"+r.Text)
-	if err != nil { // an older program, perhaps
+	if err != nil {
 		h.Log.Debug("the holder does not answer in this node's place", "member", s.name(s.Holder), "err", err)
 		return false
 	}

@@ -137,8 +137,8 @@ func (d *Draft) tellOfSetbacks(name string, had, has state.CRLs) {
 	}
 }
 
-// updateLists puts the newer lists into a file that would go back. Nodes before 1.6.0 enforce only the
-// file, and an old list may have a certificate on hold that has been released since.
+// updateLists puts the newer lists into a file that would go back. An old list may have a
+// certificate on hold that has been released since.
 func (d *Draft) updateLists(name string, had, has state.CRLs) {
 	newer := maps.Clone(d.Files.CRLs)
 	maps.Copy(newer, had) // two files may have lists of one key that revoke different clients

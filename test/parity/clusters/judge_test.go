@@ -145,7 +145,7 @@ func limitsOf(s source) limits {
 		// Three retries a second apart; checks every 2 s, three to fall and two to rise; on_down_after.
 		return limits{refused: 2 * time.Second, connect: 4 * time.Second, fall: 4 * time.Second, rise: 7 * time.Second, unreachable: 30 * time.Second}
 	}
-	// The recipe has the same, with its edition. A connect sends its last SYN a second before its timeout of 3.
+	// The recipe has the same. A connect sends its last SYN a second before its timeout of 3.
 	return limits{refused: 2 * time.Second, connect: 2 * time.Second, fall: 4 * time.Second, rise: 7 * time.Second, unreachable: 30 * time.Second}
 }
 
