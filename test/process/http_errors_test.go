@@ -53,7 +53,7 @@ func TestRealClientsGetAStatusWhenGunicornFails(t *testing.T) {
 	rig.WriteFile(t, d.dir, "app.py", crashingApp)
 	server := rig.Start(t, d.dir, tier.NeedProgram(t, "gunicorn"), "--bind", d.backendAddr(0), "app:app")
 	dialAsCDN(t, d.backendAddr(0)).send("/", "").receive()
-	site := fmt.Sprintf("%s\nlisten %s\nhttp\ntimeout 1\nserver app %s\n", "edition 2027.1", d.block.Listen(), d.backendAddr(0))
+	site := fmt.Sprintf("listen %s\nhttp\ntimeout 1\nserver app %s\n", d.block.Listen(), d.backendAddr(0))
 	d.start("-F", rig.WriteFile(t, d.dir, "pen.conf", site))
 
 	curl := []string{tier.NeedProgram(t, "curl"), "-s", "-o", os.DevNull, "-w", "%{http_code}", "-d", "x"}

@@ -81,7 +81,7 @@ func TestEachCommandNeedsItsLevel(t *testing.T) {
 // Every word of the language is tried, so a new one is, too.
 func TestReadChangesNothing(t *testing.T) {
 	t.Parallel()
-	d := place(t).withTokens("control_anonymous read\nroundrobin\nidlers 1\nsource 127.0.0.1\nqueue 5\nacl 1 deny 127.0.0.9\nweb_stats page\nssl_ciphers HIGH\n")
+	d := place(t).withTokens("control_anonymous read\nroundrobin\nidlers 1\nsource 127.0.0.1\nqueue 5\nacl 1 deny 127.0.0.9\nweb_stats page\n")
 	before := d.ask("config")
 	for _, k := range config.Keywords() {
 		for _, form := range []string{k.Name, k.Name + " 1", k.Name + " 1 hits", "no " + k.Name, "no " + k.Name + " 1", "no " + k.Name + " 1 hits"} {
@@ -96,7 +96,11 @@ func TestReadChangesNothing(t *testing.T) {
 func TestReloadChangesWhoMayDoWhat(t *testing.T) {
 	t.Parallel()
 	d := place(t).withTokens("")
-	contains(t, "tokens alone shut nobody out", d.ask("timeout 7"), "7\n")
+	contains(t, "beside tokens", d.ask("timeout 6"), "needs a token")
+	contains(t, "the default beside tokens", d.ask("control_anonymous"), "read\n")
+	rig.WriteFile(t, d.dir, "conf", "control_anonymous all\n")
+	d.askAs(control.All, "reload")
+	contains(t, "by a line", d.ask("timeout 7"), "7\n")
 	rig.WriteFile(t, d.dir, "conf", "control_anonymous read\n")
 	rig.WriteFile(t, d.dir, "tokens", "admin all")
 	contains(t, "reload", d.ask("reload"), "the previous tokens stay in use")

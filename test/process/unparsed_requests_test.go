@@ -190,7 +190,7 @@ func TestNoWebServerTakesRequestsThatPenHasNotRead(t *testing.T) {
 				t.Parallel()
 				dir, server := rig.Dir(t), rig.NewBlock(t).Listen()
 				start(t, dir, server)
-				_, front := startBehindCDN(t, server, settings+"\n")
+				_, front := startBehindCDN(t, server, "http_connect\n"+settings+"\n") // without it, no CONNECT gets that far
 				dialAsCDN(t, server).send("/", "").receive()
 				if got, _ := dialAsCDN(t, front).send("/", "").receive(); got != http.StatusOK {
 					t.Fatalf("got status %d for an ordinary request, want 200", got)

@@ -124,8 +124,6 @@ func (w *world) judgeFailure(c *call) outcome {
 	// pen has to repeat a GET, unless the server connection is the client's own.
 	repeats := (c.method == "GET" || c.method == "HEAD") && c.protocol != grpc && (c.protocol == streams || w.alwaysShares())
 	exposed := c.protocol == grpc || !c.first && !repeats
-	// Without the newer keywords, pen refuses as the original does: by a close.
-	closedTersely := !ran && c.response == nil && !w.reuse && !w.cdn && !w.routes && !w.httpErrors && !c.protocol.multiplexes()
 	switch {
 	case c.abandoned:
 		return behindLast
@@ -135,7 +133,7 @@ func (w *world) judgeFailure(c *call) outcome {
 		return failedByFault
 	case c.ownStatus() == http.StatusGatewayTimeout && w.responseTimeout > 0 && took >= w.responseTimeout/2:
 		return timedOut
-	case (!ran || c.method != "POST") && w.max > 0 && !w.queue && (c.ownStatus() == http.StatusServiceUnavailable || closedTersely):
+	case (!ran || c.method != "POST") && w.max > 0 && !w.queue && c.ownStatus() == http.StatusServiceUnavailable:
 		return refusedFull
 	case w.metRestart(c):
 		return lostInRestart

@@ -68,7 +68,7 @@ type round struct {
 type plan struct {
 	seed                       uint64
 	tls, reuse, cookie, routes bool
-	diverts, httpErrors        bool // with diverts, the first service listens and divert takes the place of the routes
+	diverts                    bool // with diverts, the first service listens and divert takes the place of the routes
 	roundRobin, oneLoop, queue bool
 	weighted, backup           bool
 	cdn                        bool // client_from and request_rate
@@ -116,9 +116,8 @@ func newPlan(seed uint64) *plan {
 		seed: seed, tls: oneIn(3), reuse: !oneIn(4), cookie: oneIn(3), routes: oneIn(3),
 		roundRobin: oneIn(2), oneLoop: oneIn(3), max: pick(r, 0, 0, 1, 2, 4),
 	}
-	p.weighted, p.backup = seed%8 == 3, seed%7 == 6 // not in the fixed seeds that 1.2.0 can play
-	p.httpErrors = p.weighted || p.backup
-	p.diverts = p.routes && p.httpErrors
+	p.weighted, p.backup = seed%8 == 3, seed%7 == 6
+	p.diverts = p.routes && (p.weighted || p.backup)
 	p.cdn = seed%4 == 3
 	if seed%3 == 0 {
 		p.bulk = bulkPerRound
@@ -239,7 +238,6 @@ func (p *plan) config(b rig.Block, d dialing) string {
 		line(p.cdn, "acl cdn permit 127.0.0.0/8\nclient_from X-Forwarded-For cdn\nrequest_rate %d/86400", rounds*callsPerRound*len(p.clients))
 		line(p.seed%2 == 0, "path /closed deny\npath / request_rate %d/86400 count", callsPerRound)
 		line(p.tls, "ssl_certificate site.pem")
-		line(p.httpErrors, "http_errors")
 		line(p.diverts, "divert header X-Service 1 s1")
 	}
 	if p.routes && !p.diverts {
