@@ -1,8 +1,9 @@
 package proxy
 
 import (
-	"bytes"
+	"strings"
 
+	"pen/internal/base/plaintext"
 	"pen/proxy/internal/files"
 	"pen/state"
 )
@@ -12,5 +13,5 @@ import (
 func HasChain(stored *state.Files, file string) bool {
 	const limit = 4 << 20
 	text, err := files.From(stored).Read(file, limit)
-	return err == nil && bytes.Count(text, []byte("-----BEGIN CERTIFICATE-----")) > 1
+	return err == nil && strings.Count(plaintext.Of(text), "-----BEGIN CERTIFICATE-----") > 1
 }
