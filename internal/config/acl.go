@@ -101,22 +101,26 @@ func aclOps(s *Statement, e *environment) ([]state.Op, error) {
 	case len(s.Args) == 1:
 		return nil, nil
 	}
-	op, err := s.entryOp()
+	ops, err := s.entryOps()
 	if err != nil {
 		return nil, &Refused{Err: err}
 	}
-	return append([]state.Op{op}, s.moreEntries...), nil
+	return append(ops, s.moreEntries...), nil
 }
 
-// entryOp returns the operation of a statement that adds an entry.
-func (s *Statement) entryOp() (state.Op, error) {
-	entry, err := parseEntry(s.texts(1))
-	if name := s.List().Name; name != "" {
-		// The name is a substring of its line. Interning it keeps the operation from retaining the whole
-		// line.
-		return state.AppendNamedACL{Name: unique.Make(name).Value(), Entry: entry}, err
+// entryOps returns the operations of a statement that adds an entry.
+func (s *Statement) entryOps() (ops []state.Op, _ error) {
+	entries, err := parseEntries(s.texts(1))
+	for _, entry := range entries {
+		if name := s.List().Name; name != "" {
+			// The name is a substring of its line. Interning it keeps the operation from retaining the whole
+			// line.
+			ops = append(ops, state.AppendNamedACL{Name: unique.Make(name).Value(), Entry: entry})
+		} else {
+			ops = append(ops, state.AppendACL{List: s.List().Number, Entry: entry})
+		}
 	}
-	return state.AppendACL{List: s.List().Number, Entry: entry}, err
+	return ops, err
 }
 
 func clearList(l state.List) state.Op {
@@ -147,7 +151,7 @@ func aclCheck(s *Statement) *Error {
 	if s.No || len(s.Args) == 1 || s.AsksHits() || s.RemovesEntry() {
 		return nil
 	}
-	if _, err := parseEntry(s.texts(1)); err != nil {
+	if _, err := parseEntries(s.texts(1)); err != nil {
 		return &Error{Pos: s.at(1), What: err.Error()}
 	}
 	return nil
@@ -177,7 +181,7 @@ func aclRefuse(s *Statement) *Reply {
 	if s.No || (len(s.Args) == 1 && s.context == InControl) || s.AsksHits() || s.RemovesEntry() {
 		return nil
 	}
-	if _, err := parseEntry(s.texts(1)); err != nil {
+	if _, err := parseEntries(s.texts(1)); err != nil {
 		return &Reply{Log: err.Error()}
 	}
 	return nil
@@ -231,17 +235,16 @@ func (c *checks) lists() {
 		c.list(position{s.Name, "client_acl", 0}, "client_acl", s.ClientACL)
 	}
 	c.list(position{"", "control_acl", 0}, "control_acl", c.View.Global.ControlACL)
-	c.openLists()
 	for i := range c.View.ACL {
-		c.entries(state.Numbered(i), c.View.ACL[i].Entries)
+		c.listEntries(state.Numbered(i))
 	}
 	for _, l := range c.View.Named {
-		c.entries(state.List{Name: l.Name}, l.Entries)
+		c.listEntries(state.List{Name: l.Name})
 	}
 }
 
-// entries checks the countries of a list.
-func (c *checks) entries(l state.List, entries []state.ACLEntry) {
+// countries checks the countries of a list.
+func (c *checks) countries(l state.List, entries []state.ACLEntry) {
 	seen := map[string]bool{}
 	for i := range entries {
 		code := entries[i].Country
@@ -254,6 +257,6 @@ func (c *checks) entries(l state.List, entries []state.ACLEntry) {
 		}
 	}
 	if len(seen) > 0 && c.View.Global.GeoIPDB == "" {
-		c.warnf(listPosition(l), "access list %v: country entries match nobody without a database: name one with `geoip_db FILE`", l)
+		c.reportf(c.isUsed(l), listPosition(l), "access list %v: country entries match nobody without a database: name one with `geoip_db FILE`", l)
 	}
 }

@@ -11,6 +11,17 @@ import (
 	"pen/state"
 )
 
+// parseEntries is parseEntry, but also takes `all`, which stands for one entry for each address family.
+func parseEntries(words []string) ([]state.ACLEntry, error) {
+	if len(words) != 2 || words[1] != "all" {
+		entry, err := parseEntry(words)
+		return []state.ACLEntry{entry}, err
+	}
+	ipv4, err := parseEntry([]string{words[0], "0.0.0.0/0"})
+	ipv6 := state.ACLEntry{Permit: ipv4.Permit, Addr: netip.IPv6Unspecified(), Mask: netip.IPv6Unspecified()}
+	return []state.ACLEntry{ipv4, ipv6}, err
+}
+
 // parseEntry parses an access list entry: permit|deny followed by ADDRESS, ADDRESS MASK,
 // ADDRESS/LENGTH or country XX. The original drops an IPv4 entry with a prefix length, which leaves
 // the list more open than intended; here it is accepted.

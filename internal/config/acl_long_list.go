@@ -32,7 +32,7 @@ func (f *fileParser) countEntry() {
 	if s.No || len(s.Args) < 2 {
 		return
 	}
-	op, err := s.entryOp()
+	ops, err := s.entryOps()
 	if err != nil { // the plan reports it
 		return
 	}
@@ -40,13 +40,14 @@ func (f *fileParser) countEntry() {
 		f.lists = map[state.List]listReading{}
 	}
 	list := f.lists[s.List()]
-	list.entries++
+	list.entries += len(ops)
 	switch {
 	case list.entries <= statementsPerList:
 		list.carrier = newest
 	case list.entries <= state.MaxACLEntries:
 		carrier := &f.statements[list.carrier]
-		carrier.moreEntries, f.statements = append(carrier.moreEntries, op), f.statements[:newest]
+		carrier.moreEntries = append(carrier.moreEntries, ops...)
+		f.statements = f.statements[:newest]
 	default:
 		f.stop(s.Pos.Column, fmt.Sprintf("access list %v: at most %d entries are allowed: merge addresses into networks, or block them in the firewall", s.List(), state.MaxACLEntries))
 		f.statements = f.statements[:newest]

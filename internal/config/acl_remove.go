@@ -23,12 +23,14 @@ func removeEntryOps(s *Statement, v *state.View) (ops []state.Op, _ error) {
 		return nil, rejectedWith("", fmt.Errorf("acl %v remove takes one entry", s.List()))
 	}
 	for _, verb := range verbs {
-		entry, err := parseEntry(append([]string{verb}, who...))
+		entries, err := parseEntries(append([]string{verb}, who...))
 		if err != nil {
 			return nil, rejectedWith("", err)
 		}
-		if v.List(s.List()).Has(entry) {
-			ops = append(ops, state.RemoveACLEntry{List: s.List(), Entry: entry})
+		for _, entry := range entries {
+			if v.List(s.List()).Has(entry) {
+				ops = append(ops, state.RemoveACLEntry{List: s.List(), Entry: entry})
+			}
 		}
 	}
 	if ops == nil {

@@ -39,9 +39,9 @@ func (c *checks) idleBesideKey(statements []Statement) {
 	}
 }
 
-// keyFromNginx warns of a key that is written as in nginx's files. It is a valid name, but no request is
-// likely to have it.
-func (c *checks) keyFromNginx(s *state.Service) {
+// unlikelyKey warns of a key that no request is likely to have: one that is written as in nginx's files,
+// or a header that pen drops.
+func (c *checks) unlikelyKey(s *state.Service) {
 	name := s.HashKey.Name
 	at := position{s.Name, "balance", 0}
 	const consequence = "requests without a key of exactly this name are hashed by the client's address"
@@ -51,6 +51,8 @@ func (c *checks) keyFromNginx(s *state.Service) {
 		c.warnf(at, "the key %s begins with $, but pen has no variables: %s", name, consequence)
 	case strings.HasSuffix(name, ";"):
 		c.warnf(at, "the ; is part of the key %q: %s", name, consequence)
+	case s.HashKey.Source == state.KeyInHeader && dropsHeader(s, name) && !slices.Contains(ownForwardingHeaders, headerKey(name)):
+		c.warnf(at, "%s is dropped unless http_forwarded is append, keep or off: %s", name, consequence)
 	}
 }
 

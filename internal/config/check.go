@@ -27,6 +27,9 @@ type Finding struct {
 	// Strict marks a fault that refuses only new text. A site that has stored it keeps running, and has a
 	// standing problem. In a file that `write` has generated, it is a warning.
 	Strict bool `json:"-"`
+	// ClosingRoute is the `route` line that would stop the requests which this finding's route leads past a
+	// closed name or path.
+	ClosingRoute string `json:"-"`
 }
 
 // The severities. With an error pen does not start, but see Finding.Strict.
@@ -103,7 +106,7 @@ func (c Checker) Examine(plan *Plan, statements []Statement) Report {
 func (c Checker) examine(plan *Plan, statements []Statement, broken bool) Report {
 	a := checks{Checker: c, Plan: plan, positions: positionsOf(statements, plan.View), broken: broken}
 	a.classic = areClassic(statements)
-	a.saved = Saved(statements)
+	a.saved = savedFiles(statements)
 	a.run(statements)
 	return a.findings
 }

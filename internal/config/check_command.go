@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"slices"
 
 	"pen/state"
@@ -27,6 +28,11 @@ func (s *Statement) Judge(before *state.View, c state.Command, local *Local) Rep
 		}
 	}
 	found = append(found, s.sideEffects(last, now)...)
+	if s.opensList(before, after) {
+		what := fmt.Sprintf("after this command, access list %v would admit every client that no entry matches: "+
+			"to refuse them, run `acl %[1]v deny all` first and remove single entries; to admit them, edit the file", s.List())
+		found = append(found, now.finding(true, Pos{}, what))
+	}
 	if (s.isClassic() && len(after.Services) == 1) || s.isEmergency() {
 		return found.Lenient()
 	}
@@ -34,7 +40,7 @@ func (s *Statement) Judge(before *state.View, c state.Command, local *Local) Rep
 }
 
 func examineState(v *state.View, local *Local, statements []Statement) *checks {
-	c := &checks{Plan: &Plan{View: v, Local: *local}, positions: positionsOf(statements, v)}
+	c := &checks{Plan: &Plan{View: v, Local: *local}, positions: positionsOf(statements, v), files: local.Mentioned}
 	c.run(statements)
 	return c
 }
@@ -83,7 +89,7 @@ func (s *Statement) sideEffects(last, now *checks) (all Report) {
 
 // isSet reports whether the state shows that the setting is on.
 func (s *setting) isSet() bool {
-	isRules := s.word == "path" || s.word == "header" || s.word == "health_header"
+	isRules := slices.Contains([]string{"path", "header", "health_header", "divert"}, s.word)
 	return (isRules || len(s.options()) > 0) && s.isOn()
 }
 

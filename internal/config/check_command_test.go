@@ -9,10 +9,13 @@ import (
 
 func TestACommandIsJudgedByItsEffect(t *testing.T) {
 	const (
-		site   = "service a; listen 80; server a 10.0.0.1:80; "
-		spare  = site + "service b; server a 10.0.0.1:80; "
-		mutual = site + "ssl_certificate a.pem; ssl_key a.key; ssl_ca_file ca.pem; ssl_client_certificate require; "
-		faulty = "client_acl office; acl office permit 10.0.0.0/8; " + site + "ssl_servers_ca_file ca.pem; health tcp; health_fall 9; "
+		site     = "service a; listen 80; server a 10.0.0.1:80; "
+		spare    = site + "service b; server a 10.0.0.1:80; "
+		mutual   = site + "ssl_certificate a.pem; ssl_key a.key; ssl_ca_file ca.pem; ssl_client_certificate require; "
+		office   = "acl o permit 10.0.0.0/8; " + site + "client_acl o; "
+		routed   = site + "http; route a.test b; service b; server a 10.0.0.2:80; "
+		bypassed = routed + "service closed; respond 403; service a; route b.test b; route */admin closed"
+		faulty   = "client_acl office; acl office permit 10.0.0.0/8; " + site + "ssl_servers_ca_file ca.pem; health tcp; health_fall 9; "
 	)
 	for _, c := range []struct{ file, command, want string }{
 		{site, "service a timeout 9", ""},
@@ -34,11 +37,44 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 		{faulty, "service a no health", "warning: after this command, service a: health_fall has no effect without health"},
 		{site + "http; ssl_servers verify; route a.test b; service b; ssl_servers insecure; server a 10.0.0.1:80", "service a no server a", "warning: after"},
 
+		// A list opens only if a command says so.
+		{office, "acl o deny 10.0.0.7", "error: access list o has a permit and ends with a deny"},
+		{office, "acl o permit 192.0.2.1", ""},
+		{office, "acl o deny all", ""},
+		{office, "acl o permit all", ""},
+		{office, "acl o remove 10.0.0.0/8", ""},
+		{office + "acl o deny all", "acl o deny 10.0.0.7", "error: access list o has a permit and ends with a deny"},
+		{office + "acl o deny all", "acl o remove all", ""},
+		{office + "acl o deny 10.0.0.7", "acl o deny 10.0.0.8", ""},
+		{office + "acl o deny 10.0.0.7", "acl o deny all", ""},
+		{office + "acl o deny 0.0.0.0/0", "service a listen [::]:80", "error: access list o"},
+		{"acl o deny 10.0.0.7; " + office, "acl o remove 10.0.0.0/8", "error: after this command, access list o would admit every client"},
+		{"acl o deny 10.0.0.7; " + site + "client_acl o", "acl o deny 10.0.0.8", ""},
+		{"acl 1 permit 10.0.0.7; " + site + "client_acl 1", "no acl 1", "error: after this command, access list 1 would admit every client"},
+		{"acl 1 deny 10.0.0.7; " + site + "client_acl 1", "no acl 1", ""},
+		{"acl 1 permit 10.0.0.7; " + site, "no acl 1", ""},
+		{"acl 1 permit 10.0.0.7; listen 80; server a 10.0.0.1:80; client_acl 1", "no acl 1", ""},
+		{"geoip_db /a.mmdb; acl o deny country SE; " + office, "no geoip_db", "error: access list o: country entries match nobody"},
+
+		// Routes.
+		{routed, "service a client_conn_max 2", "error: service a: client_conn_max has no effect on routed clients"},
+		{routed + "client_conn_max 2", "service a client_conn_max 2", ""},
+		{routed + "no client_conn_max", "service a client_conn_max 2", ""},
+		{site + "http; client_conn_max 2; service b; server a 10.0.0.2:80", "service a route a.test b", "error: service a: client_conn_max"},
+		{routed + "service a; client_conn_max 2", "service b server b 10.0.0.3:80", ""},
+		{bypassed, "service a route a.test/admin closed", ""},
+		{bypassed, "service a no route a.test", ""},
+		{bypassed, "service a route c.test b", "error: service a: route c.test lets requests bypass"},
+		{site + "http; divert method PUT b; service b; server a 10.0.0.1:80", "service a route * b", "error: after this command, service a: divert has no effect"},
+		{site + "http", "service a no http_errors", "error: no http_errors has no effect"},
+		{site + "http; header request set X-Real-IP a", "service a no header request X-Real-IP", ""},
+
 		// The classic pen accepts this command.
 		{"listen 80; server 0 address 10.0.0.1 port 80", "ssl_ciphers HIGH", "warning: ssl_ciphers has no effect"},
 		{"listen 80; server 0 address 10.0.0.1 port 80", "ssl_ca_file ca.pem", "error: ssl_ca_file has no effect"},
 	} {
 		p := planOf(t, c.file)
+		p.Local.Mentioned = p.Mentioned
 		s, _ := ParseControl(c.command)
 		ops, err := Planner{View: p.View, Local: p.Local}.Ops(t.Context(), s)
 		if err != nil {
@@ -50,6 +86,20 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 		}
 		if !strings.HasPrefix(got, c.want) || (c.want == "" && got != "") || found.OK() == strings.HasPrefix(c.want, "error") {
 			t.Errorf("%s, then %s:\ngot  %v\nwant %q", c.file, c.command, found, c.want)
+		}
+	}
+}
+
+func TestACommandCannotLetAForwardingHeaderThrough(t *testing.T) {
+	const site = "listen 80; http; server a 10.0.0.1:80; "
+	s, _ := ParseControl("no header request X-Forwarded-Host")
+	for file, want := range map[string]string{
+		site + "timeout 9": "is dropped without one",
+		site + "header request remove X-Forwarded-Host": "is dropped without one", // as an edition has stored it
+		site + "http_forwarded append":                  "no rule for header",
+	} {
+		if _, err := (Planner{View: planOf(t, file).View}).Ops(t.Context(), s); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", file, err, want)
 		}
 	}
 }

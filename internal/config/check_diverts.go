@@ -24,15 +24,39 @@ func (c *checks) diverts(s *state.Service) {
 			c.divertedCookie(at, to, s, s.Diverts[:i])
 			c.divertedWithoutPrefix(at, to)
 			c.divertSkipsRoutes(at, s, to)
+			c.routesSkipDivert(at, s, to)
 		}
-	}
-	if entries := c.entriesOf[s.Name]; len(s.Diverts) > 0 && s.Listen.Text != "" && len(entries) > 0 {
-		c.addAcrossRoute(false, position{s.Name, "divert " + s.Diverts[0].Key(), 0},
-			"divert has no effect on the requests that service %s sends here, since a request moves only once", entries[0].Name)
 	}
 }
 
-// divertCondition refuses a header whose value an operator would take for that of a gateway.
+// routesSkipDivert reports the requests that reach the servers by a route, and so are not diverted. That is
+// a fault if the target would have restricted them.
+func (c *checks) routesSkipDivert(at position, from, to *state.Service) {
+	if entries := c.entriesOf[from.Name]; len(entries) > 0 {
+		c.reportf(c.restrictsMore(to, from), at, "%s has no effect on the requests that service %s sends here, since a request moves only once: "+
+			"give that service its own servers and this line, or restrict this service", at.word, entries[0].Name)
+	}
+	if shareServer(from, to) {
+		return
+	}
+	for _, routed := range c.View.Reachable(from) {
+		isDivertTarget := slices.ContainsFunc(from.Diverts, func(d state.Divert) bool { return d.To == routed.Name })
+		if !isDivertTarget && shareServer(routed, to) && c.restrictsMore(to, routed) {
+			c.refusef(at, "%s has no effect on the requests that a route sends to service %s, which has the servers of service %s without its restrictions: "+
+				"give service %[2]s a listener of its own with this line, or restrict it", at.word, routed.Name, to.Name)
+		}
+	}
+}
+
+func shareServer(a, b *state.Service) bool {
+	return slices.ContainsFunc(a.Servers, func(one state.Server) bool {
+		return one.Usable() && slices.ContainsFunc(b.Servers, func(other state.Server) bool {
+			return other.Address == one.Address && other.Port == one.Port
+		})
+	})
+}
+
+// divertCondition refuses a header whose value an operator would take for that of pen, or of a gateway.
 func (c *checks) divertCondition(at position, condition state.Condition, from, to *state.Service) {
 	for _, r := range slices.Concat(from.Restrictions, to.Restrictions) {
 		if slices.ContainsFunc(r.Reserved(), condition.IsAbout) {
@@ -40,12 +64,18 @@ func (c *checks) divertCondition(at position, condition state.Condition, from, t
 			return
 		}
 	}
+	switch name := condition.Header; {
+	case dropsHeader(from, name):
+		c.refusef(at, "%s can never match, since a client's %s is dropped: test another header, or write `http_forwarded append` behind a trusted proxy", at.word, name)
+	case hasRequestRule(from, name, state.HeaderSet, state.HeaderAdd):
+		c.refusef(at, "%s: this service sets %s, and divert would see only what the client has sent: test another header", at.word, name)
+	}
 }
 
-// coveredDivert warns of a line whose requests are all taken by an earlier one.
+// coveredDivert reports a line whose requests are all taken by an earlier one.
 func (c *checks) coveredDivert(at position, d state.Divert, earlier state.Diverts) {
 	if i := slices.IndexFunc(earlier, func(first state.Divert) bool { return first.Covers(d.Condition) }); i >= 0 {
-		c.warnf(at, "%s can never match, since `%v` takes its requests: put it above that line", at.word, earlier[i])
+		c.refusef(at, "%s can never match, since `%v` takes its requests: put it above that line", at.word, earlier[i])
 	}
 }
 
@@ -87,7 +117,7 @@ func (c *checks) divertSkipsRoutes(at position, from, to *state.Service) {
 	everything := parsedRoute{Route: state.Route{To: to.Name}, pattern: "*"}
 	everything.name, everything.path = everything.Split(everything.pattern)
 	if skip := c.worstSkip(from, []parsedRoute{everything}, to); skip != nil {
-		c.addAcrossRoute(skip.guards, at, "%s skips route %s of service %s, since a request moves only once: add `route %s %v` here",
+		c.reportf(skip.guards, at, "%s skips route %s of service %s, since a request moves only once: add `route %s %v` here",
 			at.word, skip.skipped.pattern, to.Name, skip.lacking, skip.skipped.Route)
 	}
 }

@@ -48,6 +48,9 @@ func TestEveryOptionIsWritten(t *testing.T) {
 	s.HTTP.ErrorPage504 = "c"
 	lines := append(serviceLines(s), globalLines(state.New().View())...)
 	for _, o := range state.Options() {
+		if o == state.OptHTTPErrors || o == state.OptHTTPConnect { // written only where they are set
+			continue
+		}
 		if !slices.ContainsFunc(lines, func(l settingLine) bool { return strings.TrimPrefix(l.subject, s.Name+"/") == o.String() }) {
 			t.Errorf("write has no line for %v: add it to extensionOptions", o)
 		}
@@ -60,7 +63,7 @@ func TestEverySettingDeclaresWhatItNeeds(t *testing.T) {
 		if _, declared := declarations[k.Name]; isSetting && !declared {
 			t.Errorf("%s has no declaration in keyword_needs.go", k.Name)
 		}
-		if d := declarations[k.Name]; isSetting && k.Name != "listen" && k.PerService != (d.side != anywhere) {
+		if d := declarations[k.Name]; isSetting && k.Name != "listen" && k.Name != "http_errors" && k.PerService != (d.side != anywhere) {
 			t.Errorf("%s: a keyword has a side if, and only if, it is about a service", k.Name)
 		}
 	}
@@ -154,17 +157,14 @@ func TestLinesThatCannotAct(t *testing.T) {
 		{plain + "route */app site; route a.test site; " + site + "route b.test/admin closed; " + closed, "", false},
 		{plain + "route a.test site; " + site + "route * closed; route a.test site; " + closed, "", false},
 	} {
-		got, report := findingsOf(t, Checker{Starting: true}, c.text)
-		if c.want == "" && got != nil || c.want != "" && (len(got) == 0 || !strings.HasPrefix(got[0], c.want)) || !report.OK() {
-			t.Errorf("%s:\ngot  %q\nwant %q as a warning", c.text, got, c.want)
+		got, report := findingsOf(t, Checker{}, c.text)
+		if c.want == "" && got != nil || c.want != "" && (len(got) == 0 || !strings.HasPrefix(got[0], c.want)) || !report.Lenient().OK() {
+			t.Errorf("%s:\ngot  %q\nwant %q", c.text, got, c.want)
 		}
 		if len(got) > 1 && !strings.Contains(got[1], "closed: respond has no effect") { // which follows from the first
 			t.Errorf("%s: got %q, want one finding", c.text, got)
 		}
-		if strings.HasPrefix(c.text, generated) {
-			continue
-		}
-		if got, report := findingsOf(t, Checker{}, c.text); report.OK() == c.guards {
+		if report.OK() == c.guards {
 			t.Errorf("%s: got %q, want an error: %t", c.text, got, c.guards)
 		}
 	}
@@ -191,7 +191,7 @@ func TestAParkedServiceOnlyGetsWarnings(t *testing.T) {
 // What a keyword requires is an error wherever the setting comes from.
 func TestRequirementsNeedNoStatements(t *testing.T) {
 	p := plan(t, read(t, "defaults\nrequest_rate 1/1\nservice a\nlisten 80\nserver a 10.0.0.1:80\nservice b\nlisten 81\nhttp\nserver a 10.0.0.1:80\n"))
-	if r := (Checker{Starting: true}).Examine(p, nil); len(r) != 1 || r.OK() || !strings.HasPrefix(r[0].What, "service a: request_rate needs http") {
+	if r := (Checker{}).Examine(p, nil).Lenient(); len(r) != 1 || r.OK() || !strings.HasPrefix(r[0].What, "service a: request_rate needs http") {
 		t.Errorf("got %v", r)
 	}
 }

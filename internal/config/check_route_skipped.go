@@ -24,7 +24,7 @@ func (c *checks) skippedRoutes(s *state.Service) {
 			ours = parseRoutes(s)
 		}
 		if skip := c.worstSkip(s, ours, to); skip != nil {
-			c.addAcrossRoute(skip.guards, position{s.Name, "route " + skip.by.pattern, 0},
+			c.reportf(skip.guards, position{s.Name, "route " + skip.by.pattern, 0},
 				"route %s skips route %s of service %s, since a client takes only one: add `route %s %v` here, or the same with service %[3]s if that is intended",
 				skip.by.pattern, skip.skipped.pattern, to.Name, skip.lacking, skip.skipped.Route)
 		}

@@ -67,7 +67,7 @@ func TestCheckFinds(t *testing.T) {
 	for _, c := range []struct{ conf, want string }{
 		{"server 0 address 10.0.0.1 port 80\n", "error: no listener: add `listen PORT`"},
 		{"cluster shop\n", "error: no listener: add `listen PORT`; all nodes have the same file, also a witness, which opens none"},
-		{"listen 8080\n", "pen.conf:1:1: warning: no servers: clients will be closed"},
+		{"listen 8080\n", "pen.conf:1:1: warning: no servers: no client can be served"},
 		{goodConf + "service web\nlisten 127.0.0.1:8080\nserver 0 address 10.0.0.1 port 80\n", "pen.conf:4:1: error: service web: 127.0.0.1:8080 is already used by service default"},
 		{goodConf + "service web\nserver 0 address 10.0.0.1 port 80\n", "pen.conf:4:1: warning: service web: server has no effect without listen or a route to this service"},
 		{goodConf + "weight\n", "pen.conf:3:1: warning: weight is on and no server has a weight: none will be chosen"},

@@ -15,11 +15,7 @@ func (c *checks) clientFrom(s *state.Service) {
 	permits := func(e state.ACLEntry) bool { return e.Permit }
 	permitsAll := func(e state.ACLEntry) bool { return e.Permit && e.Mask.IsUnspecified() }
 	switch entries := entriesOf(c.View, from.Proxies); {
-	case c.broken || s.Listen.Text == "" || !s.HTTP.Heads:
-	case from.Header == "":
-		if s.HTTP.Forwarded == state.ForwardedTrusted {
-			c.warnf(position{s.Name, "http_forwarded", 0}, "http_forwarded trusted trusts no peer without client_from")
-		}
+	case c.broken || s.Listen.Text == "" || !s.HTTP.Heads || from.Header == "":
 	case !slices.ContainsFunc(entries, permits):
 		c.errorf(at, "client_from needs an access list with a permit entry: acl %v permit ADDRESS", from.Proxies)
 	case slices.ContainsFunc(entries, permitsAll):

@@ -17,8 +17,7 @@ var clientLimitKeywords = []Keyword{
 	withNoList(state.OptClientExempt, state.OptClientExemptList, notOriginal(listKeyword(state.OptClientExempt, state.OptClientExemptList, "access list of clients that are exempt from the limits per client"))),
 }
 
-// clientLimits warns about a limit that limits nothing, and about an exemption list that exempts
-// every client.
+// clientLimits reports a limit that limits nothing, and an exemption list that exempts every client.
 func (c *checks) clientLimits(s *state.Service) {
 	l := &s.ClientLimits
 	exempt := position{s.Name, "client_exempt_acl", 0}
@@ -26,7 +25,7 @@ func (c *checks) clientLimits(s *state.Service) {
 	if !l.Exempt.None() {
 		c.listExists(exempt, "client_exempt_acl", l.Exempt, "be without limits")
 		if list := c.View.List(l.Exempt); list != nil && len(list.Entries) == 0 && limited {
-			c.warnf(exempt, "access list %v is empty, so it permits everybody, and nobody has limits", l.Exempt)
+			c.refusef(exempt, "access list %v is empty, so it permits everybody, and nobody has limits: add entries, or remove client_exempt_acl", l.Exempt)
 		}
 	}
 	if limited && c.hasConnMax(s) && l.ConnMax >= s.ConnMax {

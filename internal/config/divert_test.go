@@ -86,19 +86,19 @@ func TestChecksOfDivert(t *testing.T) {
 		{front + line + writer + "protocol udp, listen 53", "between services of TCP", true},
 		{"listen 80, http, dummy, " + line + writer, "between services of TCP", true},
 		{front + line + "service w", "service w has no servers", false},
-		{front + "divert method put POST w, divert method PUT w, " + writer, "can never match", false},
+		{front + "divert method put POST w, divert method PUT w, " + writer, "can never match", true},
 		{front + line + "divert method PUT o, " + other, "is set twice", false},
-		{"listen 80, http, route */o o, " + line + writer + other, "has no effect without servers", false},
+		{"listen 80, http, route */o o, " + line + writer + other, "has no effect without servers", true},
 		{"listen 80, http, route */o o, emergency 10.0.0.9:80, " + line + writer + other, "", false},
-		{front + "respond 404, " + line + writer, "answers every request itself", false},
-		{front + "client_conn_max 9, " + line + writer, "client_conn_max has no effect on routed clients: it belongs in service w", false},
+		{front + "respond 404, " + line + writer, "answers every request itself", true},
+		{front + "client_conn_max 9, " + line + writer, "client_conn_max has no effect on routed clients: it belongs in service w", true},
 		{front + line + writer + "service e, listen 81, http, route * default", "no effect on the requests that service e sends here", false},
 
 		// An earlier line takes all requests of a later one.
-		{front + "divert header A w, divert header a b w, " + writer, "can never match", false},
-		{front + "divert header A B w, divert header A abc w, " + writer, "can never match", false},
+		{front + "divert header A w, divert header a b w, " + writer, "can never match", true},
+		{front + "divert header A B w, divert header A abc w, " + writer, "can never match", true},
 		{front + "divert header A b w, divert header A w, divert header B b w, " + line + writer, "", false},
-		{front + "divert method PUT POST w, " + line + writer, "can never match", false},
+		{front + "divert method PUT POST w, " + line + writer, "can never match", true},
 		{front + line + "divert method PUT POST w, divert header A w, " + writer, "", false},
 
 		// The target gets every path.
@@ -112,7 +112,7 @@ func TestChecksOfDivert(t *testing.T) {
 		{front + asks + "divert header remote_user ann w, " + writer + gateway, "auth forward reserves remote_user", true},
 		{front + "divert header X-Original-URI w, " + writer + asks + gateway, "auth forward reserves X-Original-URI", true},
 		{front + asks + "divert header X-Canary w, " + writer + gateway, "", false},
-		{front + "divert header X-Forwarded-Host a w, " + writer, "", false},
+		{front + "divert header X-Forwarded-Host a w, " + writer, "X-Forwarded-Host is dropped", true},
 
 		// Cookies.
 		{front + "cookie pin, " + line + writer + "cookie pin", "default and w both set the cookie pin", true},

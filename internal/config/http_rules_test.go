@@ -33,12 +33,11 @@ respond 410  {"a":  "b#$c"}\n # a comment
 `)
 	a := first.View.Service("a")
 	equal(t, "rules", headerLines(a), []string{
-		"header request remove Forwarded", "header request remove X-Forwarded-Host",
 		"header request set X-Real-IP $client", `header response add Link </a>;  title="a#b"`, "header response remove server",
 	})
 	equal(t, "routes", routeLines(a), []string{"route */app b strip"})
 	equal(t, "settings", []state.HTTP{a.HTTP, first.View.Service("b").HTTP, first.View.Service("c").HTTP}, []state.HTTP{
-		{Heads: true, Errors: true, Cookie: "route", CookieAttributes: state.CookieAttributes{SameSite: "None", Path: "/app"}, ResponseTimeout: 2500},
+		{Heads: true, Cookie: "route", CookieAttributes: state.CookieAttributes{SameSite: "None", Path: "/app"}, ResponseTimeout: 2500},
 		{RedirectTo: state.Redirect{URL: "https://b.test", WithPath: true, Status: 308}},
 		{RedirectPort: 443, Respond: 410, RespondBody: `{"a":  "b#$c"}\n`},
 	})

@@ -13,7 +13,7 @@ func TestCheckOfHTTP(t *testing.T) {
 		"http\nprotocol udp":           "warning: http has no effect with protocol udp",
 		"http_forwarded keep":          "warning: http_forwarded has no effect without http",
 		"no http\nhttp_forwarded keep": "warning: http_forwarded has no effect without http",
-		"http\nhttp_forwarded trusted": "warning: http_forwarded trusted trusts no peer without client_from",
+		"http\nhttp_forwarded trusted": "",
 		"http_forwarded remove":        "",
 	} {
 		statements := read(t, rest+text+"\n")

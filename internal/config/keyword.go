@@ -189,7 +189,7 @@ func (a Arg) usage() string {
 	case TypePairs:
 		return "KEY VALUE ..."
 	case TypeEntry:
-		return "permit|deny ADDRESS[/LENGTH]|ADDRESS MASK|country XX"
+		return "permit|deny ADDRESS[/LENGTH]|ADDRESS MASK|country XX|all"
 	case TypePeers:
 		return peerForm + " ..."
 	case TypeVIP:

@@ -73,7 +73,8 @@ func TestExamplesOfKeywordsPassTheCheck(t *testing.T) {
 	before := map[string]string{ // by keyword, else by topic
 		"http": site + "http\n", "routes": site + "http\n", "tls": site + "ssl_certificate a.pem\n",
 		"cluster": address + site, "addresses": address + site, "moves": address + site, "tracking": address + site,
-		"divert":          "service api\nserver a 10.0.0.2:80\nservice www\nlisten 80\nhttp\nserver a 10.0.0.1:80\n",
+		"divert": "service api\nserver a 10.0.0.2:80\nservice www\nlisten 80\nhttp\nserver a 10.0.0.1:80\n",
+		"acl":    "listen 80\n", "geoip_db": "listen 80\n",
 		"ssl_certificate": site, "ssl_key": site,
 		"ssl_servers_ca_file": site + "ssl_servers verify\n", "ssl_servers_name": site + "ssl_servers verify\n",
 		"anycast": cluster + site, "stored_config": cluster + "control /run/pen/ctl\n",

@@ -154,8 +154,9 @@ func (c *checks) tls(s *state.Service) {
 	if s.Protocol == state.UDP {
 		c.errorf(at, "TLS is for TCP: protocol udp and %s cannot be combined", at.word)
 	}
-	if t.Client != state.ClientCertificateOff && t.CAFile == "" && t.CAPath == "" {
-		c.warnf(position{s.Name, "ssl_client_certificate", 0}, "client certificates from any CA that this system trusts are accepted: name yours with ssl_ca_file")
+	if t.Client != state.ClientCertificateOff && t.CAFile+t.CAPath+t.SNIPath == "" && s.Listen.Text != "" && !c.broken {
+		what := "ssl_client_certificate needs the clients' CAs, since the system's admit nobody: name them with ssl_ca_file, or -G"
+		c.findings = append(c.findings, c.fault(c.positions[position{s.Name, "ssl_client_certificate", 0}], inService(s.Name, what)))
 	}
 	for protocol := range strings.SplitSeq(s.ALPN, ",") {
 		if s.HTTP.Heads && !slices.Contains([]string{"", "h2", "http/1.1", "http/1.0"}, protocol) {

@@ -60,18 +60,25 @@ func warnOfLists(ctx context.Context, r request, before, after *state.View) {
 		switch {
 		case who != "" && (edits || selects || who != lockedOut(before, l) || !slices.Contains(usedBefore, l)):
 			notice.Warn(ctx, "access list %v now denies %s", l, who)
-		case was == nil, is == nil, was.PermitsByDefault() == is.PermitsByDefault():
-		case !r.RemovesEntry():
-			if edits && is.PermitsByDefault() {
-				notice.Warn(ctx, "access list %v now permits every client that no entry matches, because its last entry denies; "+
-					"to undo that, run penctl acl %[1]v remove %s", l, config.EntryText(is.Entries[len(is.Entries)-1]))
+		case was == nil, is == nil, !after.IsOpenable(l), admitsUnlisted(was) == admitsUnlisted(is):
+		case !admitsUnlisted(is):
+			if r.RemovesEntry() {
+				notice.Warn(ctx, "access list %v now denies every client that no entry matches, because its last entry permits", l)
 			}
-		case is.PermitsByDefault():
+		case !is.PermitsByDefault(): // it ends with `permit all`
+		case r.RemovesEntry():
 			notice.Warn(ctx, "access list %v now permits every client that no entry matches, because its last entry denies", l)
-		default:
-			notice.Warn(ctx, "access list %v now denies every client that no entry matches, because its last entry permits", l)
+		case edits:
+			notice.Warn(ctx, "access list %v now permits every client that no entry matches, because its last entry denies; "+
+				"to undo that, run penctl acl %[1]v remove %s", l, config.EntryText(is.Entries[len(is.Entries)-1]))
 		}
 	}
+}
+
+// admitsUnlisted reports whether a list permits the IPv4 clients that it does not name.
+func admitsUnlisted(l *state.ACL) bool {
+	admits, _ := l.AdmitsUnlisted(netip.IPv4Unspecified())
+	return admits
 }
 
 // lockedOut says whom a list denies without exception, or returns "".

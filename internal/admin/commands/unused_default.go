@@ -14,8 +14,9 @@ import (
 )
 
 // A command without `service NAME` is about the service default. Where that is unused, the operator
-// means another one: a query covers the named services, and a server is found by its name. Other
-// changes still go to default, since a script may be about to set it up, but get a warning.
+// means another one: a query covers the named services, and a server is found by its name. An access
+// or TLS command is refused, since it would protect nothing. Other changes still go to default, since a
+// script may be about to set it up, but get a warning.
 
 // namesService reports whether the request begins with `service NAME`.
 func (r request) namesService() bool { return strings.HasPrefix(r.Text, "service ") }
@@ -69,6 +70,8 @@ func (h *Handler) executeAmong(ctx context.Context, r request, named []*state.Se
 			return h.executeIn(ctx, r.in(named[0]))
 		}
 		return h.queryEach(ctx, r, named, "%s: %s\n")
+	case r.Guards():
+		return replyError(r.w, fmt.Errorf("the service default is unused; put `service NAME` before the command; services: %s", config.ServiceNames(named)))
 	}
 	err := h.executeIn(ctx, r)
 	if h.State.View().Service(r.Service).Listen.Text == "" {

@@ -33,8 +33,7 @@ func ListWarnings(before, after *state.View) (warnings []string) {
 		case is == nil && read != nil && slices.Equal(read.Entries, was.Entries):
 		case is == nil:
 			warnings = append(warnings, fmt.Sprintf("access list %v is removed, and no other list gets what commands have changed in it: %s", l, entryChanges(l, read, was)))
-		case len(is.Entries) == 0 && read != nil && slices.Equal(read.Entries, was.Entries) && !after.OpensWhenEmpty(l):
-		case admitsUnlisted(is) && !admitsUnlisted(was):
+		case after.IsOpenable(l) && is.PermitsByDefault() && admitsUnlisted(is) && !admitsUnlisted(was):
 			warnings = append(warnings, fmt.Sprintf("access list %v now permits every client that no entry matches, "+
 				"because it no longer ends with a permit or with a deny of all addresses", l))
 		}
@@ -44,8 +43,8 @@ func ListWarnings(before, after *state.View) (warnings []string) {
 
 // admitsUnlisted reports whether a list permits the IPv4 clients that it does not name.
 func admitsUnlisted(l *state.ACL) bool {
-	return l.PermitsByDefault() &&
-		!slices.ContainsFunc(l.Entries, func(e state.ACLEntry) bool { return !e.Permit && e.Mask == netip.IPv4Unspecified() })
+	admits, _ := l.AdmitsUnlisted(netip.IPv4Unspecified())
+	return admits
 }
 
 func entryChanges(l state.List, from, to *state.ACL) string {
