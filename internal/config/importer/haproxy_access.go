@@ -95,10 +95,14 @@ func (a *addressClasses) entries(c clients) (entries []string) {
 	if len(entries) == 0 {
 		return denyAll
 	}
+	permits := func(entry string) bool { return strings.HasPrefix(entry, "permit") }
+	if slices.ContainsFunc(entries, permits) && !permits(entries[len(entries)-1]) {
+		return append(entries, "permit all")
+	}
 	return entries
 }
 
-var denyAll = []string{"deny 0.0.0.0/0", "deny ::/0"}
+var denyAll = []string{"deny all"}
 
 // admitted returns the clients that pass rules which need no name and no path.
 func (f *frontend) admitted(rules []*rule, l *listener) clients {
@@ -154,7 +158,7 @@ func (f *frontend) restrict(s *service, keyword string, c clients) {
 	}
 	h, entries := f.h, f.entries(c)
 	key := func() string { return strings.Join(entries, "\n") }
-	if h.listByEntries[key()] == "" && (len(h.listNames) >= state.MaxNamedACLs-1 || len(entries) > state.MaxACLEntries) {
+	if h.listByEntries[key()] == "" && (len(h.listNames) >= state.MaxNamedACLs-1 || len(entries) >= state.MaxACLEntries) {
 		h.notes.add(danger, s.at, s.name, fmt.Sprintf("pen has %d named access lists of %d entries, and this service needs more: it refuses everybody", state.MaxNamedACLs, state.MaxACLEntries))
 		entries = denyAll
 	}

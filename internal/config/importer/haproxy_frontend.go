@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"pen/internal/config"
 )
 
 // frontend makes the services of a section that listens.
@@ -128,6 +130,7 @@ func (h *haproxy) serve(to *setup, p *proxy) {
 		f.reportNonTLSClients(&listeners[i], plans[i][0].back)
 		for _, r := range plans[i] {
 			uses[r.back]++
+			f.reportTunnels(r.back)
 			f.reached[cmp.Or(r.back, r.headers)] |= listeners[i].scheme()
 			if r.back != nil && p.reads && !p.http() && !r.back.http() && !r.by.needsData() {
 				level := danger
@@ -155,9 +158,6 @@ func (h *haproxy) serve(to *setup, p *proxy) {
 		if p.reads {
 			s.readRequests()
 		}
-		if p.reads && (len(s.routes) > 0 || !s.answersItself()) {
-			s.say(s.at, "http_errors")
-		}
 		if to.serve(s, "bind "+l.listen, h.notes) && len(s.servers) > 0 {
 			p.asFrontend++
 			rest.back.asBackend++
@@ -170,6 +170,20 @@ func (h *haproxy) serve(to *setup, p *proxy) {
 		}
 	}
 	p.used()
+}
+
+// reportTunnels reports that haproxy passes CONNECT on to all servers, and pen only with http_connect. It is
+// a warning for servers on Squid's port. back may be nil.
+func (f *frontend) reportTunnels(back *proxy) {
+	const text = "pen answers CONNECT with status 405: add `http_connect` to a service whose servers are forward proxies"
+	if back == nil || !f.reads {
+		return
+	}
+	if i := slices.IndexFunc(back.servers, func(s serverLine) bool { return strings.HasSuffix(s.arg(2), ":3128") }); i >= 0 {
+		f.h.notes.add(missing, back.servers[i].at, "port 3128", text)
+	} else {
+		f.h.notes.add(needless, config.Pos{File: f.at.File}, "", text)
+	}
 }
 
 // admit writes the access lists of a listener. A client is let in if the admission rules allow it and
@@ -245,7 +259,7 @@ func (f *frontend) withRoutes(s *service, l *listener, routes []plannedRoute) {
 	unasked := false
 	var asked *statement
 	for _, r := range routes {
-		s.routes = append(s.routes, route{r.by.at, routePattern(r.name, r.path), f.target(r.decision, l), r.strip != ""})
+		s.routes = append(s.routes, route{r.by.at, routePattern(r.name, r.path), f.target(r.decision, l), r.strip != "", r.prefix})
 		if f.reads && r.back != nil {
 			_, option := f.forwardFor(r.back, l.scheme())
 			asked, unasked = cmp.Or(asked, option), unasked || option == nil

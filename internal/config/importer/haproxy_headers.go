@@ -194,10 +194,26 @@ func (f *frontend) forClients(clients schemes, rules []headerRule) (all []header
 	return all
 }
 
+// withoutForgedCertificates returns the rules that apply to a service, after a removal of each header in
+// which one of all passes on a client's certificate, unless a rule replaces the client's own already.
+func (f *frontend) withoutForgedCertificates(all, applied []headerRule) []headerRule {
+	for _, r := range all {
+		replaces := func(other headerRule) bool { return other.Header() == r.Header() && other.Action != state.HeaderAdd }
+		if r.Response || !strings.Contains(r.Value, "$client_cert") || slices.ContainsFunc(applied, replaces) {
+			continue
+		}
+		f.h.notes.add(missing, r.from.at, r.from.subject(3), "haproxy lets clients forge this header, and the new file removes theirs")
+		r.Action = state.HeaderRemove
+		r.Value = ""
+		applied = slices.Insert(applied, 0, r)
+	}
+	return applied
+}
+
 // headerLines gives s the header rules that apply to its clients.
 func (f *frontend) headerLines(s *service, clients schemes, rules []headerRule) {
 	h, count, inEffect := f.h, 0, map[string][]state.HeaderRule{}
-	for _, r := range f.forClients(clients, rules) {
+	for _, r := range f.withoutForgedCertificates(rules, f.forClients(clients, rules)) {
 		switch rule := r.HeaderRule; {
 		case s.listen == "" && !f.reads:
 			h.notes.add(blockingIf(!r.Response, danger), r.from.at, r.from.subject(3), onlyListenerReads)

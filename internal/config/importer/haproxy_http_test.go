@@ -70,8 +70,10 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 
 		{"timeout server", "timeout server 30s", []string{"response_timeout 30\n", "\nhttp\n"}},
 		{"timeout server of TCP", "mode tcp; timeout server 30s", []string{"!response_timeout"}},
-		{"statuses without a server", "", []string{"\nhttp_errors\n", "!warning"}},
-		{"no statuses for TCP", "mode tcp", []string{"!http_errors"}},
+		{"statuses without a server", "", []string{"!http_errors", "!warning"}},
+		{"forward proxies", "server squid 10.0.0.9:3128", []string{"warning: port 3128: pen answers CONNECT with status 405"}},
+		{"no tunnels in TCP", "mode tcp; server squid 10.0.0.9:3128", []string{"!CONNECT"}},
+		{"a certificate is added", "http-request add-header X-Cert %[ssl_c_der,base64]", []string{"header request remove X-Cert\nheader request add X-Cert $client_cert\n", "forge"}},
 		{"reuse", "http-reuse safe; server b 10.0.0.2:80 maxconn 9", []string{"http_reuse\n", "!warning"}},
 		{"no reuse", "http-reuse never", []string{"!\nhttp_reuse", "with `http` and `http_reuse`, each request"}},
 		{"leastconn", "balance leastconn", []string{"leastconn\n", "!weight"}},

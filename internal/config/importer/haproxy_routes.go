@@ -26,6 +26,7 @@ const maxSteps = 500_000_000
 type plannedRoute struct {
 	name, path string
 	decision
+	prefix string // what the route adds again after it has stripped its whole path
 }
 
 // routePattern is a name and a path as `route` takes them.
@@ -68,18 +69,23 @@ func (f *frontend) planRoutes(l *listener) (all []plannedRoute) {
 		rules := possibleRules(f.routing, &q)
 		routes := slices.DeleteFunc(slices.Clone(wildcards), func(r plannedRoute) bool { return !state.NameMatches(r.name, name) })
 		f.h.steps += len(wildcards)
-		paths, complete := f.paths(rules, routes)
+		closed := closedFor(name, wildcards)
+		paths, complete := f.paths(rules, slices.Concat(routes, closed))
 		for _, q.path = range paths {
 			if len(all) == state.MaxRoutes || (len(all) > 0 && f.h.steps > maxSteps) {
 				complete = false
 				break
 			}
-			r := plannedRoute{name, q.path, f.decideForAll(rules, q)}
+			r := plannedRoute{name: name, path: q.path, decision: f.decideForAll(rules, q)}
 			f.h.steps += len(routes)
-			if len(routes) > 0 && lookUp(routes, q.path) == r.outcome {
+			changesNothing := len(routes) > 0 && lookUp(routes, q.path) == r.outcome
+			if changesNothing && !r.confirmsBypass(routes, closed) {
 				continue
 			}
-			r.checkStrip()
+			r.checkStrip(changesNothing)
+			if r.closes() {
+				closed = append(closed, r)
+			}
 			if all, routes = append(all, r), append(routes, r); strings.Contains(name, "*") {
 				wildcards = append(wildcards, r)
 			}
@@ -93,6 +99,45 @@ func (f *frontend) planRoutes(l *listener) (all []plannedRoute) {
 	return all
 }
 
+// closes reports whether the route keeps some clients from the servers.
+func (r *plannedRoute) closes() bool {
+	return r.clients != "" || strings.HasPrefix(r.answer, "respond 4") || strings.HasPrefix(r.answer, "respond 5")
+}
+
+// closedFor returns the closing routes among wildcards that may share a host with the name.
+func closedFor(name string, wildcards []plannedRoute) []plannedRoute {
+	return slices.DeleteFunc(slices.Clone(wildcards), func(r plannedRoute) bool {
+		return !r.closes() || (!strings.Contains(name, "*") && !state.NameMatches(r.name, name))
+	})
+}
+
+// confirmsBypass reports whether r is needed although it changes no outcome: pen refuses an open route that
+// leads past a closing one, unless a further route says where those requests go.
+func (r *plannedRoute) confirmsBypass(routes, closed []plannedRoute) bool {
+	for i := range routes {
+		open := &routes[i]
+		if open.back != nil && !open.closes() && slices.ContainsFunc(closed, func(c plannedRoute) bool { return r.isWayPast(open, &c) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// isWayPast reports whether r has the requests that the route open leads past the route closed.
+func (r *plannedRoute) isWayPast(open, closed *plannedRoute) bool {
+	if closed.path == anyPath {
+		isException := state.NameMatches(closed.name, open.name) || open.name == anyName
+		return r.path == anyPath && !isException && state.NameMatches(closed.name, r.name)
+	}
+	if open.name != r.name || open.path == closed.path || !covers(open.path, r.path) {
+		return false
+	}
+	_, suffix, _ := strings.Cut(closed.path, "*")
+	return (r.path == closed.path && closed.name != r.name) ||
+		(suffix != "" && r.path == open.path+suffix && covers(closed.path, r.path)) ||
+		(open.strip != "" && r.path == open.strip+closed.path)
+}
+
 // lookUp returns the outcome of the most specific route for a path.
 func lookUp(routes []plannedRoute, path string) outcome {
 	for _, r := range slices.Backward(routes) {
@@ -104,13 +149,17 @@ func lookUp(routes []plannedRoute, path string) outcome {
 }
 
 // checkStrip clears the outcome's strip, and reports the loss, unless it is the route's whole path.
-// pen can strip nothing else.
-func (r *plannedRoute) checkStrip() {
+// pen can strip nothing else. A route that repeats a wider one puts the rest of its path back instead.
+func (r *plannedRoute) checkStrip(repeats bool) {
 	segments, _, wild := strings.Cut(r.path, "*")
 	if wild {
 		segments = segments[:strings.LastIndex(segments, "/")]
 	}
 	if r.strip == "" || r.strip == strings.TrimSuffix(segments, "/") {
+		return
+	}
+	if repeats && strings.HasPrefix(segments, r.strip+"/") {
+		r.prefix = strings.TrimSuffix(segments[len(r.strip):], "/")
 		return
 	}
 	for _, other := range slices.Concat(r.by.section.rules, r.by.backendRules()) {
@@ -199,10 +248,22 @@ func (f *frontend) paths(rules []*rule, routes []plannedRoute) (_ []string, comp
 	for _, r := range routes {
 		paths = append(paths, r.path)
 	}
+	paths = withStripped(paths, withBackends(rules))
 	paths, complete = withIntersections(paths)
 	f.h.steps += 100 * len(paths)
 	slices.SortFunc(paths, bySpecificity)
 	return slices.DeleteFunc(slices.Compact(paths), func(path string) bool { return !isRoute(routePattern(anyName, path)) }), complete
+}
+
+// withStripped adds each path below each prefix that a rule strips, see confirmsBypass.
+func withStripped(paths []string, rules []*rule) []string {
+	all := slices.Clone(paths)
+	for _, r := range rules {
+		for i := 0; r.strip != nil && i < len(paths) && len(all) < maxPaths/2; i++ {
+			all = append(all, r.strip.prefix+paths[i])
+		}
+	}
+	return all
 }
 
 const maxPaths = 10 * state.MaxRoutes

@@ -133,6 +133,11 @@ func TestRoutesRedirectsAndTLS(t *testing.T) {
 	for _, c := range []translation{
 		{"name", "use_backend b if { hdr(Host) -i A.org c.org }", []string{"route a.org b\nroute c.org b\nroute * a\n", "http_forwarded off", "!warning"}},
 		{"name and path", "acl n hdr_end(host) .a.org; use_backend b if n { path_beg /x/ } || { path -m beg /y/ }", []string{"route */y/* b\nroute *.a.org/x/* b\n", "!warning"}},
+		{"a name past a closed path", "use_backend b if { hdr(host) -i a.org }; " +
+			"use_backend c if { path_beg /admin/ }; backend c; http-request deny", []string{"route a.org/admin/* b\n", "!danger"}},
+		{"a prefix past a closed ending", "use_backend b if { path_beg /x/ }; use_backend c if { path_end .env }; backend c; http-request deny", []string{"route */x/*.env b\n", "!danger"}},
+		{"a block list with an exception", "tcp-request connection reject if { src 10.0.0.0/8 } !{ src 10.0.0.1 }", []string{"acl f permit 10.0.0.1\nacl f deny 10.0.0.0/8\nacl f permit all\n", "!danger"}},
+		{"overlapping names", "use_backend b if { hdr_sub(host) .b. }; use_backend c if { hdr_beg(host) a }; backend c; http-request deny", []string{"route *.b.* b\n", "!left out", "applies the refusal"}},
 		{"part of a word", "use_backend b if { path_beg /x }", []string{"route */x* b", "!warning"}},
 		{"unopened TLS", "mode tcp; use_backend b if { req.ssl_sni -i a.org }", []string{"route a.org b", "!\nhttp\n"}},
 		{"negated", "use_backend b if !{ path_beg /x }", []string{"route */x* a\nroute * b\n", "!warning"}},

@@ -107,18 +107,6 @@ func (s *service) spareMySQL(notes *Notes) {
 	}
 }
 
-// spareConnections lets connections outlast a short outage of their server, as they do with haproxy
-// and IPVS.
-func (s *service) spareConnections() {
-	var h state.Health
-	if i := s.index("health"); i >= 0 {
-		h.Check = strings.Join(s.lines[i].words[1:], " ")
-	}
-	if len(s.servers) > 0 && !s.udp && !s.hasKeyword("dsr_if") && !config.AsksForPrimary(h) {
-		s.say(s.at, "on_down_after", config.PatientOnDownAfter)
-	}
-}
-
 // escapeText writes a text of a check as one word.
 func escapeText(text string) string {
 	var b strings.Builder

@@ -64,8 +64,8 @@ func checked(t testing.TB, file string) *state.View {
 	if err != nil {
 		t.Fatalf("%v in\n%s", err, file)
 	}
-	for _, f := range (config.Checker{Starting: true}).Examine(plan, statements) {
-		if f.Idle || f.AcrossRoute || f.Severity == config.SeverityError && !strings.Contains(f.What, "has no nodes") && !strings.HasPrefix(f.What, "no listener") {
+	for _, f := range (config.Checker{}).Examine(plan, statements) {
+		if f.Idle || strings.Contains(f.What, "routed clients") || strings.Contains(f.What, "skips route") || f.Severity == config.SeverityError && !strings.Contains(f.What, "has no nodes") && !strings.HasPrefix(f.What, "no listener") {
 			t.Errorf("%v in\n%s", f, file)
 		}
 	}

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"hash/fnv"
@@ -14,11 +15,12 @@ import (
 // verify leaves out the lines that `pen --check` would refuse in their context, and reports each. It
 // ignores the lack of peers or of a listener, which has been reported already.
 func (w *writer) verify() {
+	w.closeBypasses()
 	for before := -1; before != len(w.draft); {
 		before = len(w.draft)
 		refused := linesWith(string(w.draft.text()), isError)
 		w.draft = slices.DeleteFunc(w.draft, func(e entry) bool {
-			why := refused.about(e)
+			why := refused.about(e).What
 			if why == "" || e.words[0] == "cluster" {
 				return false
 			}
@@ -29,6 +31,22 @@ func (w *writer) verify() {
 	w.commentOutIdle()
 }
 
+// closeBypasses adds a route for the requests that one route would lead past another's refusal, where
+// planRoutes has not decided about them. A new route can be bypassed in turn.
+func (w *writer) closeBypasses() {
+	const maxRounds = 8
+	for before, round := -1, 0; before != len(w.draft) && round < maxRounds; round++ {
+		before = len(w.draft)
+		bypasses := linesWith(string(w.draft.text()), func(f config.Finding) bool { return f.ClosingRoute != "" })
+		for _, e := range w.draft[:before] {
+			if closing := bypasses.about(e).ClosingRoute; closing != "" {
+				w.add(e.service, line{e.at, strings.Fields(closing)})
+				w.notes.add(danger, e.at, "", "this rule overlaps one that refuses clients, so `"+closing+"` applies the refusal: name this rule's service there to admit them")
+			}
+		}
+	}
+}
+
 // commentOutIdle turns the lines that have no effect into comments. They remain of a service whose
 // listener was left out, and the operator needs them after fixing that.
 func (w *writer) commentOutIdle() {
@@ -36,7 +54,7 @@ func (w *writer) commentOutIdle() {
 		changed = false
 		idle := linesWith(string(w.draft.text()), func(f config.Finding) bool { return f.Idle })
 		for i, e := range w.draft {
-			if idle.about(e) != "" {
+			if idle.about(e).Idle {
 				w.draft[i] = entry{
 					line:    line{at: e.at},
 					service: e.service,
@@ -48,7 +66,8 @@ func (w *writer) commentOutIdle() {
 	}
 }
 
-func isError(f config.Finding) bool { return f.Severity == config.SeverityError }
+// isError reports whether a line has to be left out. An idle one becomes a comment instead.
+func isError(f config.Finding) bool { return f.Severity == config.SeverityError && !f.Idle }
 
 type serviceLine struct{ service, text string }
 
@@ -56,12 +75,12 @@ type serviceLine struct{ service, text string }
 // belong to any.
 const anyService = "*"
 
-// findings maps a line of the new file to the text of the check's finding about it.
-type findings map[serviceLine]string
+// findings maps a line of the new file to one of the check's findings about it.
+type findings map[serviceLine]config.Finding
 
-func (f findings) about(e entry) string {
+func (f findings) about(e entry) config.Finding {
 	text := strings.Join(e.words, " ")
-	return f[serviceLine{e.service, text}] + f[serviceLine{anyService, text}]
+	return cmp.Or(f[serviceLine{e.service, text}], f[serviceLine{anyService, text}])
 }
 
 // linesWith returns the wanted findings about the lines of a file.
@@ -71,16 +90,16 @@ func linesWith(file string, wanted func(config.Finding) bool) findings {
 		if name, ok := strings.CutPrefix(text, "service "); ok {
 			service = name
 		}
-		if why := byNumber[i+1]; why != "" && text != "" {
-			found[serviceLine{service, text}] = why
+		if f, has := byNumber[i+1]; has && text != "" {
+			found[serviceLine{service, text}] = f
 		}
 	}
 	return found
 }
 
 // findingsByLine checks a file without the machine and without DNS, and returns the wanted findings by line.
-func findingsByLine(file string, wanted func(config.Finding) bool) map[int]string {
-	byLine := map[int]string{}
+func findingsByLine(file string, wanted func(config.Finding) bool) map[int]config.Finding {
+	byLine := map[int]config.Finding{}
 	statements, err := config.ParseReader("pen.conf", strings.NewReader(file))
 	var plan *config.Plan
 	if err == nil {
@@ -89,15 +108,15 @@ func findingsByLine(file string, wanted func(config.Finding) bool) map[int]strin
 	if err != nil {
 		errs, _ := errors.AsType[config.Errors](err)
 		for _, e := range errs {
-			if wanted(config.Finding{Severity: config.SeverityError}) {
-				byLine[e.Line] = e.What
+			if f := (config.Finding{Severity: config.SeverityError, What: e.What}); wanted(f) {
+				byLine[e.Line] = f
 			}
 		}
 		return byLine
 	}
-	for _, f := range (config.Checker{}).Examine(plan, statements).Lenient() {
+	for _, f := range (config.Checker{}).Examine(plan, statements) {
 		if wanted(f) {
-			byLine[f.Line] = f.What
+			byLine[f.Line] = f
 		}
 	}
 	return byLine

@@ -43,7 +43,7 @@ func (w *writer) setup(s *setup) {
 			if slices.Contains(s.services, r.to) {
 				words := []string{"route", r.pattern, r.to.name}
 				if r.strip {
-					words = append(words, "strip")
+					words = append(words, strings.Fields("strip "+r.prefix)...)
 				}
 				w.add(service.name, line{r.at, words})
 			} else {
