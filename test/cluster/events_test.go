@@ -31,6 +31,7 @@ func TestAnyNodeReportsEvents(t *testing.T) {
 	for _, n := range s.Nodes {
 		for _, want := range []string{
 			` move from ` + before.Name + ` to pen\d: transfer`,
+			` command root@` + before.Addr.String() + `: cluster transfer\n`,
 			` setting root@` + before.Addr.String() + `: acl 1 deny ` + client + ` `,
 			` refusal default refuses ` + client + `: client_acl denies it \(\d+ so far\) at pen\d`,
 		} {
@@ -59,4 +60,28 @@ func TestAnyNodeReportsEvents(t *testing.T) {
 	defer s.Pen(hangs).Signal(syscall.SIGCONT)
 	got := s.ask(t, s.others(hangs)[0], "events")
 	matches(t, "events while a node hangs", got, ` refusal (.*\n)*without the refusals of `+hangs.Name+`: no answer$`)
+	awaitEvent := func(n *lab.Node, want string) {
+		t.Helper()
+		poll.Until(t, rig.Patience, func() bool { return strings.Contains(s.ask(t, n, "events"), want) }, func() string {
+			return fmt.Sprintf("%s does not report%s\n%s", n.Name, want, s.ask(t, n, "events"))
+		})
+	}
+	awaitEvent(s.others(hangs)[0], " node "+hangs.Name+" does not respond")
+	s.Pen(hangs).Signal(syscall.SIGCONT)
+	awaitEvent(s.others(hangs)[0], " node "+hangs.Name+" is back")
+
+	// Without both standbys the holder loses its lease. Drained, they leave it the addresses afterwards.
+	holder := s.holder(t)
+	for _, n := range s.others(holder) {
+		s.ask(t, holder, "cluster", "drain", n.Name)
+	}
+	for _, n := range s.others(holder) {
+		s.Pen(n).Signal(syscall.SIGSTOP)
+		defer s.Pen(n).Signal(syscall.SIGCONT)
+	}
+	poll.Until(t, rig.Patience, func() bool { return strings.Contains(s.ask(t, holder, "facts"), `"no_holder"`) }, "the lease does not end")
+	for _, n := range s.others(holder) {
+		s.Pen(n).Signal(syscall.SIGCONT)
+	}
+	awaitEvent(s.others(holder)[0], " node "+holder.Name+" holds the addresses again")
 }

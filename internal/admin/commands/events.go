@@ -19,12 +19,13 @@ import (
 
 // Events are collected on demand. Every node knows the moves of the address, and the state has the
 // changes of settings with their authors. Each node records server transitions, see
-// server_events.go. Only the node that refused a client knows of that, so the others are queried.
+// server_events.go, and what it sees of the other nodes. The ownEvents are known to one node only, so
+// the others are queried.
 
-// askEvents asks a node for its refusals, as JSON.
+// askEvents asks a node for its ownEvents, as JSON.
 const askEvents = "refusals"
 
-// eventsTimeout is how long to wait for the refusals of the other nodes.
+// eventsTimeout is how long to wait for the events of the other nodes.
 const eventsTimeout = 500 * time.Millisecond
 
 // defaultEvents is how many events are shown by default.
@@ -37,7 +38,7 @@ func (h *Handler) events(ctx context.Context, r request) error {
 	if len(r.Args) > 0 {
 		most = r.Args[0].Int
 	}
-	shown := all[max(0, len(all)-most):]
+	shown := facts.LatestEvents(all, most)
 	adviseOfCheckPorts(ctx, shown)
 	for _, e := range shown {
 		fmt.Fprintf(r.w, "%s %s %s\n", e.Time.Format(time.RFC3339), e.Kind, e.Text)
@@ -62,7 +63,7 @@ func adviseOfCheckPorts(ctx context.Context, events []facts.Event) {
 }
 
 // Events returns the recent events of all nodes, the newest last. silent lists the nodes whose
-// refusals are missing.
+// ownEvents are missing.
 func (h *Handler) Events(ctx context.Context) (all []facts.Event, silent []string) {
 	ofNodes, silent := h.kind.nodeEvents(ctx)
 	all = slices.Concat(h.transitions.list(), h.revisionEvents(), h.settingEvents(), ofNodes)
@@ -76,8 +77,8 @@ func (h *Handler) Events(ctx context.Context) (all []facts.Event, silent []strin
 
 func (m memberNode) nodeEvents(ctx context.Context) (all []facts.Event, silent []string) {
 	s := m.clusterStatus()
-	theirs, silent := m.refusalsOfOthers(ctx, s)
-	return slices.Concat(s.moveEvents(), m.refusalEvents(s.name(s.Self.String())), theirs), silent
+	theirs, silent := m.eventsOfOthers(ctx, s)
+	return slices.Concat(s.moveEvents(), m.nodeWatch.others.list(), m.ownEvents(s.name(s.Self.String())), theirs), silent
 }
 
 // Limits for showing a change with many operations. `cluster log` has all of it.
@@ -87,7 +88,8 @@ const (
 )
 
 func (h *Handler) settingEvents() (all []facts.Event) {
-	changes := h.State.View().Changes()
+	v := h.State.View()
+	changes, names := v.Changes(), h.serverNames.of(v)
 	for i := range changes {
 		c := &changes[i]
 		by := cmp.Or(shortBy(c.By), "unknown")
@@ -95,7 +97,7 @@ func (h *Handler) settingEvents() (all []facts.Event) {
 			Time: c.Time.Time(),
 			Kind: facts.EventSetting,
 			By:   by,
-			Text: by + ": " + h.shortChange(c),
+			Text: by + ": " + shortText(c, withNames(h.changedText(c, maxEventOps), c, names[i])),
 		})
 	}
 	return all
@@ -103,7 +105,11 @@ func (h *Handler) settingEvents() (all []facts.Event) {
 
 // shortChange says what a change was in one line.
 func (h *Handler) shortChange(c *state.Change) string {
-	text := h.changedText(c, maxEventOps)
+	return shortText(c, h.changedText(c, maxEventOps))
+}
+
+// shortText completes the changedText of c, and cuts it to maxEventText.
+func shortText(c *state.Change, text string) string {
 	if what, _ := cutRestore(c.By); what != "" {
 		text = what + "; " + text
 	}
@@ -111,6 +117,18 @@ func (h *Handler) shortChange(c *state.Change) string {
 		text = textfmt.Truncate(strings.ToValidUTF8(text, ""), maxEventText) + " ..."
 	}
 	return text
+}
+
+// ownEvents returns the events that only this node knows of. node is its name; empty: it is standalone.
+func (h *Handler) ownEvents(node string) []facts.Event {
+	problems := h.problemLog.events()
+	for i := range problems {
+		if e := &problems[i]; node != "" {
+			e.Node = node
+			e.Text += " (seen by " + node + ")"
+		}
+	}
+	return slices.Concat(h.refusalEvents(node), problems, h.commandEvents.list(), h.nodeWatch.own.list())
 }
 
 // refusalEvents returns this node's refusals: the last refused client for each service and reason.
@@ -142,17 +160,17 @@ func (h *Handler) refusalEvents(node string) (all []facts.Event) {
 // answerEvents answers askEvents.
 func (h *Handler) answerEvents() ([]byte, error) {
 	s := h.clusterStatus()
-	return json.Marshal(h.refusalEvents(s.name(s.Self.String())))
+	return json.Marshal(h.ownEvents(s.name(s.Self.String())))
 }
 
-func (h *Handler) refusalsOfOthers(ctx context.Context, s *clusterStatus) (all []facts.Event, silent []string) {
+func (h *Handler) eventsOfOthers(ctx context.Context, s *clusterStatus) (all []facts.Event, silent []string) {
 	ctx, cancel := context.WithTimeout(ctx, eventsTimeout)
 	defer cancel()
 	var mu sync.Mutex // guards the results
 	var wait sync.WaitGroup
 	for i := range s.Members {
 		m := &s.Members[i]
-		if m.Self || m.Role == cluster.RoleAbsent || m.Role == cluster.RoleWitness {
+		if m.Self || m.Role == cluster.RoleAbsent || (m.Role == cluster.RoleWitness && !m.Alive) { // a witness has no clients
 			continue
 		}
 		if !m.Alive {
@@ -167,7 +185,7 @@ func (h *Handler) refusalsOfOthers(ctx context.Context, s *clusterStatus) (all [
 			mu.Lock()
 			defer mu.Unlock()
 			if all = append(all, theirs...); err != nil {
-				h.Log.Debug("a node does not tell whom it has refused", "member", s.nameOf(m), "err", err)
+				h.Log.Debug("a node does not report its events", "member", s.nameOf(m), "err", err)
 				silent = append(silent, s.nameOf(m))
 			}
 		})

@@ -94,3 +94,36 @@ func TestAuthorsInOneWord(t *testing.T) {
 		}
 	}
 }
+
+func TestEventsCallServersByTheNamesThatTheyHad(t *testing.T) {
+	h := looker(t, 0)
+	var at state.Time
+	change := func(op state.Op) {
+		t.Helper()
+		at += 1000
+		if r, err := h.State.Propose(t.Context(), state.Command{Time: at, By: "ann", Ops: []state.Op{op}}); err != nil || r.Err != nil {
+			t.Fatal(err, r.Err)
+		}
+		h.NoteView()
+	}
+	name := func(name string) state.Op {
+		return state.SetServer{Index: 1, Fields: state.FieldName, Server: state.Server{Name: name}}
+	}
+	weigh := func(server, weight int) state.Op {
+		return state.SetServer{Index: server, Fields: state.FieldWeight, Server: state.Server{Weight: weight}}
+	}
+	change(state.SetLevel{Level: state.NewestLevel})
+	for _, op := range []state.Op{name("web2"), weigh(1, 1), name("web9"), weigh(1, 3), weigh(0, 4)} {
+		change(op)
+	}
+	check := func(when, second string) {
+		t.Helper()
+		want := []string{"ann: server 1 name web2", second, "ann: server 1 name web9", "ann: server web9 weight 3", "ann: server 0 weight 4"}
+		if got := texts(h.settingEvents()); !slices.Equal(got[max(len(got)-len(want), 0):], want) {
+			t.Errorf("%s: got %q, want %q", when, got, want)
+		}
+	}
+	check("as they happen", "ann: server web2 weight 1")
+	h.serverNames.changes = nil
+	check("after a restart", "ann: server 1 weight 1")
+}

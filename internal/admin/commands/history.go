@@ -38,7 +38,8 @@ func (h *Handler) History(ctx context.Context) history.History {
 	return all
 }
 
-// recordHistory samples the counters of the data plane until ctx ends.
+// recordHistory samples the counters of the data plane and the cluster's status until ctx ends, and
+// records the events that follow from them.
 func (h *Handler) recordHistory(ctx context.Context) {
 	h.requestWindow.Record(time.Now(), nil)
 	h.outcomeWindow.Record(time.Now(), nil)
@@ -46,7 +47,10 @@ func (h *Handler) recordHistory(ctx context.Context) {
 		self, report := h.selfStatus(), h.Proxy.Report()
 		h.requestWindow.Record(time.Now(), h.requestCounts())
 		h.outcomeWindow.Record(time.Now(), h.outcomeCounts(report))
-		h.history.Record(time.Now(), h.readings(report), !self.standsBy() && !self.Witness)
+		readings := h.readings(report)
+		h.history.Record(time.Now(), readings, !self.standsBy() && !self.Witness)
+		h.logProblems(report, readings)
+		h.kind.watchNodes()
 		// Ask between two samples: with equal clocks, the holder takes its own right now.
 		if step%copySteps == 0 && self.standsBy() && h.Local().Web != "" && wait.Sleep(ctx, history.Step/2) {
 			h.copyHistory(ctx)

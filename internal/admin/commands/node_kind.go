@@ -21,8 +21,10 @@ type nodeKind interface {
 
 	// roleReport puts the node's role into words.
 	roleReport() roleReport
-	// nodeEvents returns the refusals of all nodes and the moves of the addresses. silent lists the
-	// nodes that did not answer.
+	// watchNodes records what has happened to the nodes since the last call.
+	watchNodes()
+	// nodeEvents returns the ownEvents of all nodes, their comings and goings, and the moves of the
+	// addresses. silent lists the nodes that did not answer.
 	nodeEvents(context.Context) (all []facts.Event, silent []string)
 	// addClusterFacts adds the cluster to n. It returns the status that it used, or nil.
 	addClusterFacts(n *facts.Node) *clusterStatus
@@ -51,8 +53,10 @@ func (standaloneNode) roleReport() roleReport {
 }
 
 func (s standaloneNode) nodeEvents(context.Context) (all []facts.Event, silent []string) {
-	return s.refusalEvents(""), nil
+	return s.ownEvents(""), nil
 }
+
+func (standaloneNode) watchNodes() {}
 
 func (standaloneNode) addClusterFacts(*facts.Node) *clusterStatus { return nil }
 

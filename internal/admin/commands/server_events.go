@@ -101,6 +101,7 @@ func (h *Handler) NoteView() {
 	ready := h.Ready() == nil // before the view, which is then no older
 	v, now := h.State.View(), time.Now()
 	h.logChanges(v)
+	h.serverNames.of(v) // now, while the servers of a new change exist
 	l := &h.transitions
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,6 +1,7 @@
 package facts
 
 import (
+	"slices"
 	"strings"
 	"time"
 )
@@ -11,13 +12,16 @@ const (
 	EventServer  = "server"  // a server is down, or back
 	EventSetting = "setting" // somebody has changed settings
 	EventRefusal = "refusal" // clients were turned away
+	EventProblem = "problem" // a problem that is derived from traffic has begun, or ended
+	EventNode    = "node"    // a node is gone or back, or has resumed holding the addresses
+	EventCommand = "command" // somebody has ordered a move
 )
 
 // Event is something that has happened.
 type Event struct {
 	Time    time.Time `json:"time"`
 	Kind    string    `json:"kind"`
-	Node    string    `json:"node,omitempty"` // the node that refused clients; empty: same on all nodes, or standalone
+	Node    string    `json:"node,omitempty"` // the node that had the clients, or that it is about
 	Service string    `json:"service,omitempty"`
 	Server  string    `json:"server,omitempty"` // its number, or emergency or abuse
 	Client  string    `json:"client,omitempty"` // the last client refused for that reason
@@ -30,6 +34,31 @@ type Event struct {
 
 	// CheckPort is the health_port at which the server has failed, if its clients use another port.
 	CheckPort uint16 `json:"-"`
+}
+
+// LatestEvents returns at most n of these events, which are in the order of time. Any client can cause
+// refusals and problems, so those leave up to half of the places to the other kinds.
+func LatestEvents(all []Event, n int) []Event {
+	fromClients := func(e *Event) bool { return e.Kind == EventRefusal || e.Kind == EventProblem }
+	others := 0
+	for i := range all {
+		if !fromClients(&all[i]) {
+			others++
+		}
+	}
+	places := n - min(others, n/2)
+	latest := []Event{}
+	for i := len(all) - 1; i >= 0 && len(latest) < n; i-- {
+		if fromClients(&all[i]) {
+			if places == 0 {
+				continue
+			}
+			places--
+		}
+		latest = append(latest, all[i])
+	}
+	slices.Reverse(latest)
+	return latest
 }
 
 // RefusalText explains a reason for refusing clients, given by the name of its counter.

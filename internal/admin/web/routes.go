@@ -94,10 +94,10 @@ const maxEvents = 100
 func (s *Server) events(ctx context.Context) any {
 	var reply struct {
 		Events []facts.Event `json:"events"`
-		Silent []string      `json:"silent"` // nodes of which the refusals are missing
+		Silent []string      `json:"silent"` // nodes whose own events are missing
 	}
 	all, silent := s.opts.Node.Events(ctx)
-	reply.Events = append([]facts.Event{}, all[max(0, len(all)-maxEvents):]...)
+	reply.Events = facts.LatestEvents(all, maxEvents)
 	reply.Silent = append([]string{}, silent...)
 	return reply
 }
