@@ -24,8 +24,7 @@ vip 10.0.0.10/24
 stored_config
 web 8080
 `
-	siteConf = `edition 2027.1
-listen 80
+	siteConf = `listen 80
 http
 health http /health 200
 server web1 10.0.1.1:80

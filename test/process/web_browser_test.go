@@ -33,7 +33,7 @@ func servePage(t *testing.T, conf string) (*daemon, string) {
 	d.backend(1)
 	tokens := filepath.Join(d.dir, "tokens")
 	must(t, os.WriteFile(tokens, []byte("oncall operate "+pageToken+"\n"), 0o600))
-	d.start("--web", port, "--control-tokens", tokens, "-F", rig.WriteFile(t, d.dir, "conf", d.expand([]string{conf})[0]))
+	d.start("--web", port, "--control-tokens", tokens, "--control-anonymous", "all", "-F", rig.WriteFile(t, d.dir, "conf", d.expand([]string{conf})[0]))
 	return d, "http://127.0.0.1:" + port + "/"
 }
 

@@ -298,7 +298,7 @@ func TestWebAnswersPrograms(t *testing.T) {
 	if err := os.WriteFile(d.dir+"/tokens", []byte("oncall operate "+token+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	d.start("--web", port, "--control-tokens", "{dir}/tokens", "{listen}", "{a}", "{b}")
+	d.start("--web", port, "--control-tokens", "{dir}/tokens", "--control-anonymous", "all", "{listen}", "{a}", "{b}")
 	at := "http://127.0.0.1:" + port
 	get := func(path string) string {
 		t.Helper()
@@ -381,7 +381,7 @@ func TestReloadMovesWeb(t *testing.T) {
 		if err := os.WriteFile(tokens, []byte("oncall operate "+token+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return rig.WriteFile(t, d.dir, "conf", "web "+web+"\ncontrol_tokens "+tokens+"\n")
+		return rig.WriteFile(t, d.dir, "conf", "web "+web+"\ncontrol_tokens "+tokens+"\ncontrol_anonymous all\n")
 	}
 	may := func(web, token string) bool {
 		t.Helper()
