@@ -207,7 +207,7 @@ func TestProblemsOfACluster(t *testing.T) {
 	}
 }
 
-// Scripts written for 1.1.0 know only the keys severe, service and text.
+// A script may read only the keys severe, service and text.
 func TestTheTextOfAProblemNamesItsMember(t *testing.T) {
 	s := three()
 	s.Members[2].Alive, s.Members[2].Heard = false, s.Now.Add(-7*time.Second)
