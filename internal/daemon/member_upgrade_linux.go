@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pen/internal/base/textfmt"
+	"pen/internal/host/program"
 	"pen/internal/node/preflight"
 	"pen/internal/node/privileges"
 )
@@ -74,12 +75,15 @@ func (d *daemon) checkSettingsWithProgram(ctx context.Context) error {
 	cmd := exec.CommandContext(ctx, d.program, append(slices.Clone(os.Args[1:]), "--check")...)
 	cmd.Env = append(cmd.Environ(), preflight.CheckAsService+"=1")
 	cmd.WaitDelay = time.Second
-	out, err := cmd.CombinedOutput()
+	out := &program.Head{Max: maxProgramOutput}
+	cmd.Stdout = out
+	cmd.Stderr = out
+	err := cmd.Run()
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("%s --check did not end within %v", d.program, checkTimeout)
 	case err != nil:
-		return fmt.Errorf("%s --check: %w: %s", d.program, err, strings.TrimSpace(textfmt.Truncate(string(out), 2000)))
+		return fmt.Errorf("%s --check: %w: %s", d.program, err, strings.TrimSpace(textfmt.Truncate(string(out.Text), 2000)))
 	}
 	return nil
 }

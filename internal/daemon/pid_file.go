@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"strconv"
@@ -64,6 +65,12 @@ func (p *pidFile) isOwn() bool {
 	if !p.written {
 		return false
 	}
-	b, err := os.ReadFile(p.path)
-	return err == nil && string(b) == strconv.Itoa(os.Getpid())
+	f, err := os.Open(p.path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	own := strconv.Itoa(os.Getpid())
+	b, err := io.ReadAll(io.LimitReader(f, int64(len(own))+1))
+	return err == nil && string(b) == own
 }

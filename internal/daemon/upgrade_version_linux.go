@@ -7,8 +7,12 @@ import (
 	"os/exec"
 	"time"
 
+	hostprogram "pen/internal/host/program"
 	"pen/state"
 )
+
+// maxProgramOutput is how many bytes are kept of what the program on disk prints. It may not be pen.
+const maxProgramOutput = 4 << 10
 
 // versionOf asks a program for its version. ok is false if the answer is late, or shows that the
 // program is not pen.
@@ -17,9 +21,11 @@ func versionOf(ctx context.Context, program string, timeout time.Duration) (v Pr
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, "--version", "--json")
 	cmd.WaitDelay = time.Second
-	out, err := cmd.Output()
+	out := &hostprogram.Head{Max: maxProgramOutput}
+	cmd.Stdout = out
+	err := cmd.Run()
 	if err == nil {
-		err = json.Unmarshal(out, &v)
+		err = json.Unmarshal(out.Text, &v)
 	}
 	return v, err == nil && v.StateLevel > 0
 }

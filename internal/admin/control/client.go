@@ -108,8 +108,8 @@ func (c Client) confirm(ctx context.Context) error {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	c.Input = nil
-	var pid bytes.Buffer
-	if got, err := c.exchange(conn, "pid", &pid); err != nil || got.complete || pid.Len() == 0 {
+	pid := limitedBuffer{max: MaxLine}
+	if got, err := c.exchange(conn, "pid", &pid); err != nil || got.complete || pid.buf.Len() == 0 {
 		return errReplyIncomplete
 	}
 	return nil
