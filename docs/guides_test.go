@@ -42,7 +42,7 @@ func TestEveryLineOfAnExampleActs(t *testing.T) {
 				}
 				found++
 				for _, f := range (config.Checker{}).Examine(plan, statements) {
-					if f.Idle || f.Strict {
+					if f.Idle || f.Strict || strings.Contains(f.What, "no effect on routed") || strings.Contains(f.What, " skips ") {
 						t.Errorf("%s: %s in\n%s", page, f.What, example)
 					}
 				}

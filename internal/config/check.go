@@ -85,7 +85,7 @@ func (c Checker) Check(ctx context.Context, line *CommandLine) Report {
 		c.Machine = nil
 		c.Resolve = func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.New("not looked up") }
 	}
-	planner := Planner{Resolve: c.Resolve, ResolveTimeout: c.ResolveTimeout, Now: time.Now(), Local: line.Local, AllowUnresolved: line.Offline}
+	planner := Planner{Resolve: c.Resolve, ResolveTimeout: c.ResolveTimeout, Now: time.Now(), Local: line.Local, AllowUnresolved: line.Offline || c.Starting}
 	plan, errs := planner.plan(ctx, statements)
 	if !line.Offline && !c.Starting {
 		adviseOfRefreshedNames(errs, plan.Unresolved)

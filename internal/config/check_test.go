@@ -107,7 +107,7 @@ func TestCheckFinds(t *testing.T) {
 		{goodConf + "transparent\nsource 10.0.0.9\n", "pen.conf:3:1: warning: transparent has no effect: source comes first, and the servers see 10.0.0.9"},
 		{goodConf + "timeout 0\n", "pen.conf:3:1: warning: timeout 0: no server can accept in time"},
 		{goodConf + "block\n", `pen.conf:3:1: warning: "block" does nothing; remove it`},
-		{goodConf + "server 1 address nosuch port 80\n", "pen.conf:3:1: error: server 1 address nosuch: resolve nosuch: no such host"},
+		{goodConf + "server 1 address nosuch port 80\nno resolve\n", "pen.conf:3:1: error: server 1 address nosuch: resolve nosuch: no such host"},
 		{goodConf + "tiemout 3\n", `pen.conf:3:1: error: unknown keyword "tiemout", did you mean "timeout"`},
 	} {
 		var b strings.Builder
@@ -136,7 +136,7 @@ func TestAControlACLWithoutLoopbackIsReported(t *testing.T) {
 }
 
 func TestCheckReportsEverythingInOneRun(t *testing.T) {
-	r := checked(t, "foo\nlisten 8080\nserver 0 address nosuch port 80\ntimeout x\nweight\nserver 1 address 10.0.0.1 port 80\n")
+	r := checked(t, "foo\nlisten 8080\nserver 0 address nosuch port 80\ntimeout x\nweight\nserver 1 address 10.0.0.1 port 80\nno resolve\n")
 	var got []string
 	for _, f := range r {
 		got = append(got, f.String())

@@ -35,7 +35,7 @@ func (m *Mentioned) NewDefaults(v, seed *state.View, l *Local) (ops []state.Op) 
 			}
 		}
 		for _, line := range impliedLines {
-			replace(unsetSettings.Get(line.option), state.Set{Service: s.Name, Option: line.option, Value: line.value(s, m)})
+			replace(unsetSettings.Get(line.option), state.Set{Service: s.Name, Option: line.option, Value: line.value(s, m, l)})
 		}
 		replace(state.Int(editionTracking), state.Set{Service: s.Name, Option: state.OptTracking, Value: state.Int(0)})
 		if seed.Service(s.Name) != nil { // in other services, a command may have chosen these values
@@ -45,6 +45,18 @@ func (m *Mentioned) NewDefaults(v, seed *state.View, l *Local) (ops []state.Op) 
 		}
 	}
 	return withinLevel(ops, v.Level())
+}
+
+// LackingSinglePrimary returns the services of v that have a check for a primary, but not the single_primary
+// that it implies, although no line says so.
+func (m *Mentioned) LackingSinglePrimary(v *state.View, l *Local) (names []string) {
+	for _, s := range v.Services {
+		set := state.Set{Service: s.Name, Option: state.OptSinglePrimary, Value: impliedSinglePrimary(s, m, l)}
+		if set.Value == state.Bool(true) && !s.Health.SinglePrimary && !m.states(set) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
 }
 
 // editionRules are the header rules with which an edition has kept clients from forging forwarding headers.

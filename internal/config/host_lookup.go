@@ -16,7 +16,8 @@ import (
 	"pen/internal/base/inet"
 )
 
-// SystemResolver uses the system's resolver and returns the first address, as the original does.
+// SystemResolver uses the system's resolver and returns the lowest address of the family that it prefers,
+// so that rotating records move no server.
 func SystemResolver(ctx context.Context, host string) (netip.Addr, error) {
 	all, err := LookupHost(ctx, net.DefaultResolver, host, nil)
 	if err != nil {
@@ -25,7 +26,9 @@ func SystemResolver(ctx context.Context, host string) (netip.Addr, error) {
 	if len(all) == 0 {
 		return netip.Addr{}, fmt.Errorf("lookup %s: no address", host)
 	}
-	return all[0], nil
+	prefers4 := all[0].Is4()
+	all = slices.DeleteFunc(all, func(a netip.Addr) bool { return a.Is4() != prefers4 })
+	return slices.MinFunc(all, netip.Addr.Compare), nil
 }
 
 // LookupHost returns the addresses of host. The result lacks the family of an address in inUse, or

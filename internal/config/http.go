@@ -24,7 +24,7 @@ var httpKeywords = []Keyword{
 	{
 		Name: "http_forwarded", Kind: KindReplicated, PerService: true, NotOriginal: true,
 		Args: []Arg{{Name: "HOW", Type: TypeEnum, Among: forwardings}},
-		Help: "what happens to X-Forwarded-For and X-Forwarded-Proto headers that clients send",
+		Help: "what happens to the forwarding headers that clients send",
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			return enumOps(s, state.OptForwarded, forwardings), nil
 		},

@@ -14,23 +14,27 @@ import (
 // An impliedLine is a default that depends on the other settings of its service.
 type impliedLine struct {
 	option state.Option
-	value  func(*state.Service, *Mentioned) state.Value
+	value  func(*state.Service, *Mentioned, *Local) state.Value
 }
 
 var impliedLines = []impliedLine{
 	{state.OptOnDownAfter, impliedOnDownAfter},
 	{state.OptHTTPConnect, impliedConnect},
+	{state.OptHealthAllDown, impliedAllDown},
+	{state.OptSinglePrimary, impliedSinglePrimary},
+	{state.OptResolve, impliedResolve},
 }
 
 // The implied times, in seconds.
 const (
 	defaultOnDownAfter  = 30
 	defaultDrainTimeout = 30
+	defaultResolve      = 5
 )
 
 // impliedOnDownAfter lets connections outlast a short outage of their server, unless the clients of a
 // primary have a new one to go to.
-func impliedOnDownAfter(s *state.Service, _ *Mentioned) state.Value {
+func impliedOnDownAfter(s *state.Service, _ *Mentioned, _ *Local) state.Value {
 	resets := s.HasServers() && s.Engine() == state.EngineStreams && s.OnDown != state.OnDownKeep
 	if resets && !AsksForPrimary(s.Health) {
 		return state.Int(defaultOnDownAfter)
@@ -39,11 +43,35 @@ func impliedOnDownAfter(s *state.Service, _ *Mentioned) state.Value {
 }
 
 // impliedConnect keeps the tunnels of the classic pen, which is often put in front of forward proxies.
-func impliedConnect(s *state.Service, m *Mentioned) state.Value {
+func impliedConnect(s *state.Service, m *Mentioned, _ *Local) state.Value {
 	if s.Name == state.DefaultService && s.IsBareHTTP() && !m.extendsDefault {
 		return state.Int(int(state.ConnectOn))
 	}
 	return unsetSettings.Get(state.OptHTTPConnect)
+}
+
+// impliedAllDown believes the checks: a server that says no must not get clients because all others do too.
+func impliedAllDown(s *state.Service, _ *Mentioned, _ *Local) state.Value {
+	if checkOf(s) != nil {
+		return state.Int(int(state.AllDownRefuse))
+	}
+	return unsetSettings.Get(state.OptHealthAllDown)
+}
+
+// impliedSinglePrimary spares a cluster without virtual addresses, in which several nodes judge the servers
+// at once.
+func impliedSinglePrimary(s *state.Service, _ *Mentioned, l *Local) state.Value {
+	check := checkOf(s)
+	hasOneJudge := !l.Clustered() || len(l.VIPs) > 0
+	return state.Bool(check != nil && check.AsksForPrimary() && hasOneJudge)
+}
+
+// impliedResolve leaves a service that only discovers its servers at the interval of `discover`.
+func impliedResolve(s *state.Service, _ *Mentioned, _ *Local) state.Value {
+	if hasNamedServers(s) {
+		return state.Int(defaultResolve)
+	}
+	return unsetSettings.Get(state.OptResolve)
 }
 
 // impliedDrainTimeout is 0 without virtual addresses, since no other node serves while this one drains.
@@ -64,11 +92,11 @@ func isImplied(word string) bool {
 // followDefaults returns the operations that let the implied lines follow a change from before to after.
 // files are the lines before the change, and m all lines. A setting stays if a line mentions it, or if it
 // differed from its default.
-func followDefaults(before, after *state.View, files, m *Mentioned) (ops []state.Op) {
+func followDefaults(before, after *state.View, files, m *Mentioned, l *Local) (ops []state.Op) {
 	for _, s := range after.Services {
 		for _, line := range impliedLines {
-			last := line.value(serviceOr(before, s.Name), files)
-			set := state.Set{Service: s.Name, Option: line.option, Value: line.value(s, m)}
+			last := line.value(serviceOr(before, s.Name), files, l)
+			set := state.Set{Service: s.Name, Option: line.option, Value: line.value(s, m, l)}
 			follows := m.resets(set) || (s.Get(line.option) == last && !m.states(set))
 			if follows && s.Get(line.option) != set.Value {
 				ops = append(ops, set)
@@ -90,10 +118,10 @@ func withinLevel(implied []state.Op, l state.Level) []state.Op {
 func (p *Plan) addImplied(from Planner) Errors {
 	isStart := !from.Running && !from.Rebuild
 	if isStart {
-		p.Implied = followDefaults(from.View, p.View, p.Mentioned, p.Mentioned)
+		p.Implied = followDefaults(from.View, p.View, p.Mentioned, p.Mentioned, &p.Local)
 	} else {
 		files := cmp.Or(from.Local.Mentioned, &Mentioned{})
-		p.Implied = withinLevel(followDefaults(from.View, p.View, files, p.Mentioned.over(files)), from.View.Level())
+		p.Implied = withinLevel(followDefaults(from.View, p.View, files, p.Mentioned.over(files), &p.Local), from.View.Level())
 	}
 	drain := impliedDrainTimeout(&p.Local)
 	follows := p.Mentioned.resets(drain) || (isStart && !p.Mentioned.states(drain))
@@ -121,7 +149,7 @@ func (p Planner) impliedByCommand(s *Statement, ops []state.Op) []state.Op {
 	files := cmp.Or(p.Local.Mentioned, &Mentioned{})
 	m := MentionedIn([]Statement{*s}).over(files)
 	m.extendsDefault = files.extendsDefault // or `server 0 state maint` would end the tunnels
-	return withinLevel(followDefaults(p.View, after, files, m), p.View.Level())
+	return withinLevel(followDefaults(p.View, after, files, m, &p.Local), p.View.Level())
 }
 
 // BeyondLevel returns the operations that take back those implied lines of the plan which a state of that

@@ -25,20 +25,26 @@ func TestImpliedLines(t *testing.T) {
 	for text, implied := range map[string]string{
 		tcp:                       patient,
 		tcp + "vip 10.0.0.9/24; ": patient + "drain_timeout 30",
-		tcp + "vip 10.0.0.9/24; drain_timeout 0; on_down_after 4; ": "",
-		"listen 80; discover a.test:80; ":                           patient,
-		tcp + "protocol udp; ":                                      "",
-		tcp + "on_down keep; ":                                      "",
-		tcp + "health redis primary; ":                              "",
-		tcp + "health http /a; single_primary; ":                    "",
-		tcp + "dsr_if eth0; ":                                       "",
-		tcp + "http; client_from A 1; ":                             patient,
-		"defaults; on_down_after 9; service a; " + tcp:              "",
+		tcp + "vip 10.0.0.9/24; drain_timeout 0; on_down_after 4; ":                "",
+		"listen 80; discover a.test:80; ":                                          patient,
+		tcp + "protocol udp; ":                                                     "",
+		tcp + "on_down keep; ":                                                     "",
+		tcp + "health redis primary; ":                                             "health_all_down refuse; single_primary",
+		tcp + "health redis primary; no single_primary; health_all_down serve; ":   "",
+		tcp + "health redis primary; cluster a; peers 10.0.0.1; no hash; ":         "health_all_down refuse",
+		tcp + "health redis primary; cluster a; peers 10.0.0.1; vip 10.0.0.9/24; ": "health_all_down refuse; single_primary; drain_timeout 30",
+		tcp + "health http /a; single_primary; ":                                   "health_all_down refuse",
+		tcp + "health none; ":                                                      patient,
+		tcp + "server b www1:80; ":                                                 patient + "resolve 5",
+		tcp + "server b www1:80; no resolve; ":                                     patient,
+		tcp + "dsr_if eth0; ":                                                      "",
+		tcp + "http; client_from A 1; ":                                            patient,
+		"defaults; on_down_after 9; service a; " + tcp:                             "",
 		classic:                           patient + "http_connect",
 		classic + "data_dir /a; ":         patient + "http_connect",
 		classic + "no http_connect; ":     patient,
 		classic + "listen 80; ":           patient,
-		classic + "health tcp; ":          patient,
+		classic + "health tcp; ":          patient + "health_all_down refuse",
 		classic + "server 0 name a; ":     patient,
 		classic + "client_acl office; ":   patient,
 		classic + "server 1 10.0.0.2:1; ": patient,
@@ -132,7 +138,7 @@ func TestAnIncludedFileLeavesChosenValuesAlone(t *testing.T) {
 // A saved file gives the saved settings at a start, and also when it is included after other commands.
 func TestASavedFileKeepsWhatDiffersFromTheImpliedLines(t *testing.T) {
 	const file = "vip 10.0.0.9/24; listen 3128; http; server 0 10.0.0.1:3128"
-	for _, commands := range []string{"timeout 3", "on_down_after 4; drain_timeout 0", "http_connect"} {
+	for _, commands := range []string{"timeout 3", "on_down_after 4; drain_timeout 0", "http_connect", "health redis primary", "health redis primary; no single_primary; health_all_down serve"} {
 		saved := afterCommands(t, file, state.NewestLevel, commands)
 		var text bytes.Buffer
 		local := planOf(t, file).Local
@@ -151,7 +157,7 @@ func TestASavedFileKeepsWhatDiffersFromTheImpliedLines(t *testing.T) {
 		}
 		values := func(v *state.View) []any {
 			s := v.Service(state.DefaultService)
-			return []any{s.OnDownAfter, v.Global.DrainTimeout, s.HTTP.Connect == state.ConnectOn}
+			return []any{s.OnDownAfter, v.Global.DrainTimeout, s.HTTP.Connect == state.ConnectOn, s.Health}
 		}
 		equal(t, commands+": started", values(plan(t, statements).View), values(saved))
 		equal(t, commands+": included", values(included.View), values(saved))

@@ -22,26 +22,26 @@ type UnresolvedName struct {
 	refreshed bool // it is the name of a server in a service with `resolve`
 }
 
-// refreshedServices returns, by name, whether a service has `resolve` after all the statements. It
-// looks ahead, because that line may follow the servers.
-func refreshedServices(e *environment, statements []Statement) map[string]bool {
-	refreshed := map[string]bool{}
+// pinnedServices returns, by name, whether a service has `no resolve` after all the statements. It looks
+// ahead, because that line may follow the servers.
+func pinnedServices(e *environment, statements []Statement) map[string]bool {
+	pinned := map[string]bool{}
 	for _, s := range e.view.Services {
-		refreshed[s.Name] = s.Resolve > 0
+		pinned[s.Name] = s.Resolve == 0 && hasNamedServers(s)
 	}
 	for i := range statements {
 		s := &statements[i]
-		if s.Keyword.Name != "resolve" {
+		if s.Keyword.Name != "resolve" || s.omitted {
 			continue
 		}
 		ops, _ := s.operations(e) // the plan reports an error at the statement's turn
 		for _, op := range ops {
 			if set, ok := op.(state.Set); ok {
-				refreshed[s.Service] = set.Value.Int() > 0
+				pinned[s.Service] = set.Value.Int() == 0
 			}
 		}
 	}
-	return refreshed
+	return pinned
 }
 
 // unresolvedNames returns the names in a statement that have no address. refreshed says whether the

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -21,9 +23,9 @@ func TestOnlyANameThatAServerHasNeedNotResolve(t *testing.T) {
 		{"resolve comes last", "server a www1:1\nresolve 10", "10.0.1.1"},
 		{"resolve in defaults", "defaults\nresolve 10\nservice b\nemergency www6:1", "2001:db8::6"},
 		{"the long form, for a new server", "resolve 10\nserver 7 address www1 port 2", "10.0.1.1"},
-		{"without resolve", "server a www1:1", ""},
+		{"by default", "server a www1:1", "10.0.1.1"},
 		{"resolve is taken back", "resolve 10\nserver a www1:1\nno resolve", ""},
-		{"resolve in another service", "server a www1:1\nservice b\nresolve 10", ""},
+		{"no resolve in another service", "server a www1:1\nservice b\nno resolve", "10.0.1.1"},
 		{"a new name", "resolve 10\nserver a www2:1", ""},
 		{"a name of another service", "resolve 10\nserver a www6:1", ""},
 		{"a new service", "service c\nresolve 10\nserver a www1:1", ""},
@@ -47,7 +49,7 @@ func TestOnlyANameThatAServerHasNeedNotResolve(t *testing.T) {
 func TestCheckNamesTheWaysRoundAStoppedServer(t *testing.T) {
 	for text, want := range map[string]bool{
 		goodConf + "resolve 10\nserver b gone:80\n": true,
-		goodConf + "server b gone:80\n":             false,
+		goodConf + "no resolve\nserver b gone:80\n": false,
 		goodConf + "resolve 10\nsource gone\n":      false,
 	} {
 		report := checked(t, text)
@@ -62,15 +64,29 @@ func TestCheckNamesTheWaysRoundAStoppedServer(t *testing.T) {
 	}
 }
 
-// A reload may apply its file on top of the command line, which can have the `resolve`.
+// A reload may apply its file on top of the command line, which can have `no resolve`.
 func TestResolveCountsFromTheStateBelowTheStatements(t *testing.T) {
 	noLookup := func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.New("no such host") }
-	for below, want := range map[string]bool{"resolve 10\n": true, "": false} {
+	for below, want := range map[string]bool{"": true, "no resolve\n": false} {
 		view := plan(t, read(t, below+"server a www1:1\n")).View
 		p := Planner{Resolve: noLookup, Now: noon, View: view, InForce: view, Rebuild: true}
 		_, err := p.Plan(t.Context(), read(t, "server a www1:1 max 5\n"))
 		if got := err == nil; got != want {
 			t.Errorf("%q: got %v, want the file accepted: %t", below, err, want)
+		}
+	}
+}
+
+func TestANameThatDoesNotResolveBlocksNoUpgrade(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "pen.conf")
+	line, err := ParseArgs([]string{"--check", "-F", file})
+	if err = errors.Join(err, os.WriteFile(file, []byte(goodConf+"server b gone:80\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	noLookup := func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.New("no such host") }
+	for _, starting := range []bool{true, false} {
+		if report := (Checker{Resolve: noLookup, Starting: starting}).Check(t.Context(), line); report.OK() != starting {
+			t.Errorf("starting %t: got %v", starting, report)
 		}
 	}
 }

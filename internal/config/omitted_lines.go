@@ -39,7 +39,11 @@ func omittedLinesOf(s *state.Service, l *Local) omittedLines {
 	for _, line := range defaultLines(s.Name, hash) {
 		o.lines[line] = !isImplied(keywordOf(line))
 	}
-	o.lines[fmt.Sprint("on_down_after ", impliedOnDownAfter(s, o.Mentioned).Int())] = true
+	for _, line := range impliedLines {
+		if line.option != state.OptHTTPConnect { // see writer.optOut
+			o.lines[optionLine(&s.Settings, line.option)] = s.Get(line.option) == line.value(s, o.Mentioned, l)
+		}
+	}
 	o.lines[fmt.Sprint("drain_timeout ", impliedDrainTimeout(l).Value.Int())] = true
 	return o
 }

@@ -78,13 +78,13 @@ func TestWordsWithANoAnswer(t *testing.T) {
 
 func TestCheckOfResolve(t *testing.T) {
 	for text, want := range map[string]string{
-		"server 0 address 10.0.0.1 port 80\nresolve 5":                            "warning: resolve has no effect: no server is given by a name",
-		"server 0 address /run/s\nresolve 5":                                      "warning: resolve has no effect: no server is given by a name",
-		"server 0 address www1 port 80\nresolve 5":                                "",
-		"server 0 address 10.0.0.1 port 80\nemergency www1:80\nresolve 5":         "",
-		"server 0 address 10.0.0.1 port 80\nresolve 5\nno resolve":                "",
-		"server 0 address www1 port 80\nserver 1 address www1 port 80\nresolve 5": "",
-		"server 0 address www1 port 80\nserver 1 address www1 port 80":            "warning: server 1 is the same as server 0",
+		"server 0 address 10.0.0.1 port 80\nresolve 5":                             "warning: resolve has no effect: no server is given by a name",
+		"server 0 address /run/s\nresolve 5":                                       "warning: resolve has no effect: no server is given by a name",
+		"server 0 address www1 port 80\nresolve 5":                                 "",
+		"server 0 address 10.0.0.1 port 80\nemergency www1:80\nresolve 5":          "",
+		"server 0 address 10.0.0.1 port 80\nresolve 5\nno resolve":                 "",
+		"server 0 address www1 port 80\nserver 1 address www1 port 80\nresolve 5":  "",
+		"server 0 address www1 port 80\nserver 1 address www1 port 80\nno resolve": "warning: server 1 is the same as server 0",
 	} {
 		statements := read(t, "listen 8080\n"+text+"\n")
 		var got []string

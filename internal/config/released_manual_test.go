@@ -63,7 +63,7 @@ var idleExamples = []string{
 }
 
 // changedDefaults match the lines of `config` that come and go with the defaults which the changelog lists.
-var changedDefaults = regexp.MustCompile(`(?m)^(tracking 3600|on_down_after 30|drain_timeout 30|hash|http_errors|http_connect|` +
+var changedDefaults = regexp.MustCompile(`(?m)^(tracking 3600|on_down_after 30|drain_timeout 30|hash|health_all_down refuse|single_primary|resolve 5|http_errors|http_connect|` +
 	`http_forwarded trusted|header request set X-Real-IP \$client|header request remove (X-Forwarded-Host|Forwarded))\n`)
 
 func withoutChangedDefaults(settings string) string {

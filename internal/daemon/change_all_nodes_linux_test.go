@@ -1,17 +1,27 @@
 package daemon
 
 import (
+	"fmt"
 	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"pen/internal/admin/control"
+	"pen/internal/base/notice"
 )
 
 // replies checks that the reply to a command has all of want.
 func (w *world) replies(command string, want ...string) {
 	w.t.Helper()
-	w.wantIn(command, w.sendOnce(command, noUpload), want...)
+	var reply strings.Builder
+	ctx, notices := notice.Collect(w.t.Context())
+	w.nodes[0].commands.Handle(ctx, control.Peer{UID: -1, Level: control.All}, w.expand(command), &reply)
+	for _, n := range notices.Take() {
+		fmt.Fprintln(&reply, n)
+	}
+	w.wantIn(command, reply.String(), want...)
 }
 
 func (w *world) wantIn(command, reply string, want ...string) {

@@ -86,6 +86,8 @@ type daemon struct {
 	// wakeup triggers reconcile; capacity 1.
 	wakeup wait.Signal
 
+	leads func() bool // reports whether this node does the background jobs that change the state
+
 	witness      bool   // this node votes but serves no clients
 	authorSuffix string // names this node in the changes of a cluster
 
@@ -128,6 +130,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	group.Go(func() error { d.dnsRefresher.Run(untilTakeover); return nil })
 	group.Go(func() error { d.discoverer.Run(untilTakeover); return nil })
 	group.Go(func() error { d.certificates.Run(untilTakeover); return nil })
+	group.Go(func() error { d.applyDueDefaults(untilTakeover); return nil })
 	group.Go(func() error { d.pid.run(untilTakeover); return nil })
 	group.Go(func() error { return d.runSDNotify(untilTakeover) })
 	group.Go(func() error { return d.control.Run(untilTakeover) })

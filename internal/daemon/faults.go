@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"pen/internal/admin/commands"
 	"pen/internal/config"
@@ -24,6 +26,7 @@ type examinedText struct {
 	plan     *config.Plan
 	findings config.Report
 	sum      [sha256.Size]byte // of its statements, so comments do not count
+	written  time.Time         // when the newest of a node's own files was written
 }
 
 func examineText(plan *config.Plan, statements []config.Statement) *examinedText {
@@ -33,6 +36,22 @@ func examineText(plan *config.Plan, statements []config.Statement) *examinedText
 	}
 	t := &examinedText{plan: plan, findings: config.Checker{}.Examine(plan, statements)}
 	lines.Sum(t.sum[:0])
+	return t
+}
+
+// examineOwnText is examineText for the files of this node.
+func examineOwnText(plan *config.Plan, statements []config.Statement) *examinedText {
+	t, seen := examineText(plan, statements), map[string]bool{}
+	for i := range statements {
+		name := statements[i].Pos.File
+		if seen[name] {
+			continue
+		}
+		seen[name] = true
+		if info, err := os.Stat(name); err == nil && info.ModTime().After(t.written) {
+			t.written = info.ModTime()
+		}
+	}
 	return t
 }
 
@@ -148,6 +167,9 @@ func (f *fileSettings) faults() commands.Faults {
 			if !slices.ContainsFunc(found.Lines, func(line config.Finding) bool { return line.What == f.What }) {
 				found.Lines = append(found.Lines, f)
 			}
+		}
+		if lines, err := f.sharedLines(now.View); err == nil {
+			found.Undecided = lines.LackingSinglePrimary(now.View, f.local.Load())
 		}
 		found.Unmerged = len(now.View.Seed) > 0 && key.own.withheldEdit(now) != nil
 		return found, nil

@@ -117,7 +117,7 @@ func (f *fileSettings) planStart(ctx context.Context, file []config.Statement) (
 	statements := f.line.With(file)
 	plan, err := f.planner(nil).Plan(ctx, statements)
 	if err == nil {
-		f.own.Store(examineText(plan, statements))
+		f.own.Store(examineOwnText(plan, statements))
 	}
 	return plan, err
 }

@@ -64,7 +64,7 @@ func TestANameThatIsGoneBlocksNoRevision(t *testing.T) {
 				w.works("revert")
 				w.awaitServer(last, 3)
 
-				w.revises("apply -", w.site("listen 127.0.0.2:$PORT0", server), "error: ", "resolve "+goneName)
+				w.revises("apply -", w.site("listen 127.0.0.2:$PORT0", "no resolve", server), "error: ", "resolve "+goneName)
 				w.revises("apply -", w.site(head, server, "server 1 address new..test port 1"), "error: ", "resolve new..test")
 			})
 		})
@@ -88,7 +88,7 @@ func TestANameThatIsGoneBlocksNoReload(t *testing.T) {
 				w.revises("reload", noUpload, goneName+" "+warning)
 				w.awaitServer(last, 2)
 
-				w.writeFile(server + " max 3")
+				w.writeFile("no resolve", server+" max 3")
 				w.revises("reload", noUpload, "error: ", "resolve "+goneName)
 				w.awaitServer(last, 2)
 			})

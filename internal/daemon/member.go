@@ -98,7 +98,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	d.authorSuffix = m.authorSuffix()
 	d.hooks = hooks{
 		beforeDrop: m.loadKernelPath, afterDrop: m.afterDrop, catchUp: m.catchUp, dropPorts: m.dropPorts, tryOnNodes: m.tryOnNodes,
-		configured: m.configured, reloading: m.prepareTracking, reloaded: m.applyReloadedFile,
+		configured: m.configured, reloading: m.prepareTracking, undoes: m.undoesPeerFile, reloaded: m.applyReloadedFile,
 		lacksQuorum: m.lacksQuorum, maySkipShared: m.maySkipShared,
 	}
 	d.logs.SetNode(d.host.name())

@@ -10,6 +10,7 @@ import (
 	"pen/internal/admin/commands"
 	"pen/internal/base/notice"
 	"pen/internal/config"
+	"pen/internal/node/reload"
 	"pen/state"
 )
 
@@ -26,8 +27,7 @@ func (m *member) maySkipShared(plan *config.Plan) bool {
 // applyReloadedFile applies a reload's changes to peers, preempt, timing, the virtual addresses and
 // the tracked checks. Other cluster settings, and changes that this node can not make while running,
 // take effect at the next start: words lists them. The notes are for the requester.
-func (m *member) applyReloadedFile(ctx context.Context, plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string) {
-	back := m.revertsPeerFile(m.filePlan(), plan, before, m.node.View())
+func (m *member) applyReloadedFile(ctx context.Context, plan *config.Plan) (change func(*config.Local), words, notes []string) {
 	now, file := m.local.Load().Membership, plan.Local.Membership
 	if words := now.Differs(file); slices.Contains(words, "peers") || slices.Contains(words, "preempt") {
 		peers, remarks := m.adaptPeers(file.Peers)
@@ -61,10 +61,6 @@ func (m *member) applyReloadedFile(ctx context.Context, plan *config.Plan, befor
 	m.plan = plan
 	m.node.SetDigest(digest(plan.View, &plan.Local))
 	m.planMu.Unlock()
-	if back != "" {
-		notice.Warn(ctx, "%s", back)
-		m.log.Warn(back)
-	}
 	return func(l *config.Local) {
 		now.VIPs = l.VIPs
 		l.Membership = now
@@ -113,29 +109,33 @@ func peersOf(peers []config.Peer) (all []cluster.Peer) {
 	return all
 }
 
-// revertsPeerFile returns a warning if this reload has undone a change from another node's file, or
-// else "". That is so when a setting has changed although this node's file still says the same
-// about it, and another node changed it last. Usually this node's file is the outdated one.
-func (m *member) revertsPeerFile(last, now *config.Plan, before, after *state.View) string {
-	own := map[string]bool{}
-	for _, x := range config.Differences(last.View, now.View) {
-		own[x.Subject] = true
+// undoesPeerFile implements hooks.undoes. A reload undoes another node's if it changes a setting although
+// this node's file still says the same about it, and the other node has changed it since that file was
+// written. A node that cannot change the shared settings undoes nothing.
+func (m *member) undoesPeerFile(plan *config.Plan, now reload.State, after *state.View) error {
+	before, err := now.WithNewDefaults(plan)
+	if err != nil || (m.lacksQuorum() && m.maySkipShared(plan)) {
+		return err
 	}
-	var back []config.Difference
+	edited := map[string]bool{}
+	for _, x := range config.Differences(m.filePlan().View, plan.View) {
+		edited[x.Subject] = true
+	}
+	var undone []config.Difference
 	var who *state.Change
 	for _, x := range config.Differences(before, after) {
-		if own[x.Subject] {
+		c := commands.LastAbout(now.View.Changes(), x.Subject)
+		if edited[x.Subject] || c == nil || c.Time < state.At(m.file.own.Load().written) {
 			continue
 		}
-		c := commands.LastAbout(before.Changes(), x.Subject)
-		if c == nil || !strings.Contains(c.By, " at ") || strings.HasSuffix(c.By, m.authorSuffix()) {
-			continue
+		if strings.Contains(c.By, " at ") && !strings.HasSuffix(c.By, m.authorSuffix()) {
+			undone = append(undone, x)
+			who = c
 		}
-		back, who = append(back, x), c
 	}
 	if who == nil {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("this reload undid changes made on another node (%s): %s; if that node's file is newer, copy it here and reload; with stored_config no copy can be outdated",
-		commands.ChangeAuthor(who), strings.Join(commands.ChangeLines(back, commands.MaxLoggedChanges), "; "))
+	return fmt.Errorf("this reload would undo changes made on another node (%s): %s; copy that node's file here, or go back to this one with penctl revert",
+		commands.ChangeAuthor(who), strings.Join(commands.ChangeLines(undone, commands.MaxLoggedChanges), "; "))
 }

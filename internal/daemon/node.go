@@ -6,6 +6,7 @@ import (
 	"pen/internal/admin/metrics"
 	"pen/internal/config"
 	"pen/internal/node/preflight"
+	"pen/internal/node/reload"
 	"pen/state"
 	"pen/state/standalone"
 	"pen/vip"
@@ -63,9 +64,11 @@ type hooks struct {
 	// maySkipShared reports whether such a reload may apply the local keywords and certificates
 	// although the file differs from the shared settings.
 	maySkipShared func(*config.Plan) bool
-	// reloaded gets the plan of a reloaded file and the settings before it. It returns the change
-	// to the local settings, the keywords that need a restart, and notes for the requester.
-	reloaded func(ctx context.Context, plan *config.Plan, before *state.View) (change func(*config.Local), words, notes []string)
+	// undoes refuses the reload of a plan that leads from now to after, if it undoes another node's reload.
+	undoes func(plan *config.Plan, now reload.State, after *state.View) error
+	// reloaded gets the plan of a reloaded file. It returns the change to the local settings, the
+	// keywords that need a restart, and notes for the requester.
+	reloaded func(ctx context.Context, plan *config.Plan) (change func(*config.Local), words, notes []string)
 }
 
 // noHooks do nothing.
@@ -79,7 +82,8 @@ var noHooks = hooks{
 	reloading:     func(*config.Local) error { return nil },
 	lacksQuorum:   func() bool { return false },
 	maySkipShared: func(*config.Plan) bool { return false },
-	reloaded: func(context.Context, *config.Plan, *state.View) (func(*config.Local), []string, []string) {
+	undoes:        func(*config.Plan, reload.State, *state.View) error { return nil },
+	reloaded: func(context.Context, *config.Plan) (func(*config.Local), []string, []string) {
 		return func(*config.Local) {}, nil, nil
 	},
 }

@@ -85,7 +85,7 @@ func (d *daemon) readAgain(ctx context.Context) (file reload.Input, err error) {
 
 // judgeFile refuses a file that was read again for its faults, or else gives its warnings.
 func (d *daemon) judgeFile(ctx context.Context, file reload.Input) (*examinedText, error) {
-	text := examineText(file.Plan, file.Line.With(file.Statements))
+	text := examineOwnText(file.Plan, file.Line.With(file.Statements))
 	if err := d.file.judgeReload(text, d.file.now()); err != nil {
 		return nil, err
 	}
@@ -100,14 +100,22 @@ func (d *daemon) reloadOps(ctx context.Context, file reload.Input, now reload.St
 	}
 	file.State, file.Local, file.Now = now, *d.local.Load(), d.clock.At(time.Now()).Time()
 	file.Check = d.process(ctx, now.View).Reload
-	return reload.Ops(ctx, file)
+	file.NewLines = reload.NewLines(d.file.own.Load().plan, file.Plan)
+	ops, err := reload.Ops(ctx, file)
+	if err != nil {
+		return nil, err
+	}
+	after, err := now.View.Preview(state.Command{Time: d.clock.At(time.Now()), Ops: ops})
+	if err != nil {
+		return nil, err
+	}
+	return ops, errors.Join(reload.CheckNewServices(now.View, after), d.hooks.undoes(file.Plan, now, after))
 }
 
 // applyFile applies the statements of a file as one command, then reloads certificates, cluster
 // settings and ports. The notes say what stays unchanged.
 func (d *daemon) applyFile(ctx context.Context, by string, file reload.Input, forced bool) (notes []string, err error) {
 	plan := file.Plan
-	before := d.state.View()
 	unmerged, err := d.mergeFile(ctx, by, file, forced)
 	if err != nil {
 		return nil, err
@@ -117,7 +125,7 @@ func (d *daemon) applyFile(ctx context.Context, by string, file reload.Input, fo
 	if notes, err = d.reloadFiles(); err != nil {
 		return nil, err
 	}
-	change, words, more := d.hooks.reloaded(ctx, plan, before)
+	change, words, more := d.hooks.reloaded(ctx, plan)
 	movePorts, stay := d.movePorts(ctx, &plan.Local)
 	d.setLocal(func(l *config.Local) {
 		change(l)

@@ -28,11 +28,15 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check,
 	if err != nil {
 		return nil, err
 	}
-	changes := config.Differences(now, want)
+	kept, err := reload.KeepTakenOut(want, now)
+	if err != nil {
+		return nil, err
+	}
+	changes := config.Differences(now, kept)
 	own := d.file.own.Load()
 	if len(changes) > 0 && now.Revision().Number == 0 { // the file may be one that a reload has refused
 		if plan, statements, err := d.planOwnFile(ctx, noLookup); err == nil {
-			own = examineText(plan, statements)
+			own = examineOwnText(plan, statements)
 		}
 		tellOfFindings(ctx, own.findings.Strict(), false)
 	}
@@ -43,7 +47,7 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check,
 	if err != nil {
 		return nil, err
 	}
-	ops := append([]state.Op{state.IfSeed{Sum: now.SeedSum()}}, state.Merge(now, want, now)...)
+	ops := append([]state.Op{state.IfSeed{Sum: now.SeedSum()}}, state.Merge(now, kept, now)...)
 	if err := d.Change(ctx, by, append(ops, remember), func(*config.Local) {}, forced); err != nil {
 		return changes, err
 	}

@@ -130,6 +130,9 @@ func (d *daemon) commitRevision(
 	if err != nil {
 		return nil, err
 	}
+	if err := reload.CheckNewServices(before, after); err != nil && !r.Rollback {
+		return nil, err
+	}
 	for _, b := range revision.Setbacks(d.revisions.WithFiles(before), after) {
 		if err := r.Refusal(b); err != nil {
 			return nil, err

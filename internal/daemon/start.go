@@ -244,6 +244,7 @@ func (d *daemon) setNode(n node, c committer, s stateStore) {
 // build creates the components and connects them to the state and to each other. It opens nothing.
 // mayForward is direct.Options.Allowed; leads reports whether this node looks up server names.
 func (d *daemon) build(o proxy.Options, mayForward func() (packets, answers bool), leads func() bool) {
+	d.leads = leads
 	d.dnsRefresher, d.discoverer = d.newDNSRefresher(leads), d.newDiscoverer(leads)
 	d.openServersNotifier(d.local.Load())
 	d.revisions.Keys = d.certificates

@@ -244,8 +244,8 @@ func (s *suite) file(t testing.TB, text string, nodes ...*lab.Node) {
 	}
 }
 
-// A node whose file is older than another's undoes that one's changes, and says so.
-func TestReloadOfAnOldFileWarns(t *testing.T) {
+// A node whose file is older than another's does not undo that one's changes.
+func TestReloadOfAnOldFileIsRefused(t *testing.T) {
 	s := begin(t)
 	s.level(t, rig.NewestLevel)
 	a := s.holder(t)
@@ -258,11 +258,23 @@ func TestReloadOfAnOldFileWarns(t *testing.T) {
 	if !strings.Contains(got, "+ timeout 7") || strings.Contains(got, "warning") {
 		t.Errorf("the new file: %s", got)
 	}
-	want := "(?m)^\\+ timeout \\d+$(.|\n)*^warning: this reload undid changes made on another node \\(.* control .* at " + a.Addr.String() + "\\): .*server 4 .*timeout 7; .*copy it here and reload; with stored_config .*$"
-	matches(t, "the old file", s.ask(t, b, "reload"), want)
-	if got := s.ask(t, b, "reload"); got != "" {
-		t.Errorf("once more: %s", got)
+	want := "this reload would undo changes made on another node \\(.* control .* at " + a.Addr.String() + "\\): .*server 4 .*timeout 7; .*penctl revert"
+	for _, command := range [][]string{{"reload", "check"}, {"reload"}} {
+		reply, err := s.Ask(t.Context(), b, command...)
+		matches(t, "the old file", fmt.Sprint(reply, err), want)
 	}
+	if got := s.ask(t, b, "timeout"); got != "7" {
+		t.Errorf("got timeout %s after the refusal, want 7", got)
+	}
+	// A file that was written after the change means what it says, even if a restart has read it.
+	s.file(t, s.Config, b)
+	s.Pen(b).Signal(syscall.SIGTERM)
+	s.Pen(b).Wait(rig.Patience)
+	must(t, s.Start(b))
+	s.level(t, rig.NewestLevel)
+	matches(t, "the file written anew", s.ask(t, b, "reload"), "- timeout 7")
+	s.file(t, s.Config, a)
+	s.ask(t, a, "reload")
 	// Who takes something back in his own file means it.
 	s.file(t, more, s.Nodes...)
 	s.ask(t, a, "reload")

@@ -9,6 +9,9 @@ import (
 type Faults struct {
 	Lines    config.Report
 	Unmerged bool // the node's file has an edit that is not in force because of them
+
+	// Undecided are the services that lack the single_primary of their check, although no line says so.
+	Undecided []string
 }
 
 // faultProblems reports the faults of the configuration.
@@ -28,6 +31,13 @@ func (h *Handler) faultProblems() (all []facts.Problem) {
 			Kind: facts.Misplaced, Text: f.Err().Error(),
 			Why: "the configuration does not act as it reads, and no edit is accepted until that is corrected",
 			Fix: "correct the file, and reload or apply it",
+		})
+	}
+	for _, name := range found.Undecided {
+		all = append(all, facts.Problem{
+			Kind: facts.TwoPrimaries, Service: name, Text: "service " + name + " checks for a primary, but several servers may get writes",
+			Why: "it lacks single_primary, which an upgrade withholds where two servers pass",
+			Fix: "write `single_primary`, or `no single_primary` if the servers are poolers of one database",
 		})
 	}
 	return all

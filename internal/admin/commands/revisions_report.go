@@ -69,7 +69,9 @@ func (h *Handler) changeLog(v *state.View) (lines []string) {
 			lines = append(lines, h.changeText(&changes[0]))
 		}
 		isLogged := func(c state.Change) bool {
-			return c.By == s.By && c.Time.Time().Sub(s.Time.Time()).Abs() < time.Minute
+			isSame := c.By == s.By && c.Time.Time().Sub(s.Time.Time()).Abs() < time.Minute
+			// The first command on an older store raises the level, whatever else it does.
+			return isSame && !slices.Equal(c.Ops(), []state.Op{state.SetLevel{Level: state.BaseLevel}})
 		}
 		if !slices.ContainsFunc(v.Changes(), isLogged) {
 			lines = append(lines, fmt.Sprintf("%s: revision %d%s",

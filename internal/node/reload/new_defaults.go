@@ -18,8 +18,11 @@ func (f State) NewDefaults(lines *config.Mentioned, l *config.Local) ([]state.Op
 	if err != nil || len(f.View.Seed) == 0 || seed.Level() >= ownDefaults.Level {
 		return nil, err
 	}
-	ops := lines.NewDefaults(f.View, seed, l)
-	return withSeed(ops, seed, append(lines.NewDefaults(seed, seed, l), ownDefaults))
+	ops := slices.DeleteFunc(lines.NewDefaults(f.View, seed, l), f.refusesAll)
+	// The seed gets single_primary in any case. Its lack then stays through all merges, as a command's would.
+	ops = slices.DeleteFunc(ops, f.excludesAServer)
+	inSeed := slices.DeleteFunc(lines.NewDefaults(seed, seed, l), f.refusesAll)
+	return withSeed(ops, seed, append(inSeed, ownDefaults))
 }
 
 // Rise returns the operations that go with a rise to state.NewestLevel: NewDefaults, the end of what only
@@ -68,6 +71,12 @@ func withSeed(ops []state.Op, seed *state.View, changes []state.Op) ([]state.Op,
 	}
 	remember, err := SeedOf(next)
 	return append(slices.Clip(ops), remember), err
+}
+
+// WithNewDefaults returns the settings after NewDefaults.
+func (f State) WithNewDefaults(plan *config.Plan) (*state.View, error) {
+	_, f, err := f.withNewDefaults(plan.Mentioned, &plan.Local)
+	return f.View, err
 }
 
 // IsEdit reports whether a plan gives other settings than the files did when they were last merged. New

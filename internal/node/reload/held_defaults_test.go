@@ -1,0 +1,121 @@
+package reload
+
+import (
+	"strings"
+	"testing"
+
+	"pen/internal/config"
+	"pen/internal/health"
+	"pen/state"
+)
+
+const twoServers = "listen 6379\nserver a 10.0.0.1:6379\nserver b 10.0.0.2:6379\n"
+
+// verdicts gives the servers of the default service these reasons to be down; "" is a pass.
+func (n *node) verdicts(reasons ...string) {
+	for slot, reason := range reasons {
+		op := state.SetServer{Index: slot, Fields: state.FieldDown}
+		if reason != "" {
+			op.Server.Down = state.Down{Since: 1, Reason: reason}
+		}
+		n.apply(op)
+	}
+}
+
+func (n *node) health() state.Health { return n.machine.View().Service("").Health }
+
+func (n *node) applyDue(text string) {
+	n.t.Helper()
+	in := n.input(text)
+	ops, err := in.DueDefaults(in.Plan.Mentioned, &in.Plan.Local)
+	n.must(err)
+	n.apply(ops...)
+}
+
+func TestAStoredServiceServesUntilACheckHasPassed(t *testing.T) {
+	const site = twoServers + "health tcp\n"
+	n := storedByPreviousRelease(t, site+"health_all_down serve")
+	want := func(when string, want state.AllDown) {
+		t.Helper()
+		if got := n.health().AllDown; got != want {
+			t.Errorf("%s: got health_all_down %d, want %d", when, got, want)
+		}
+	}
+	n.applyDue(site)
+	want("beside the previous release", state.AllDownServe)
+	n.verdicts("refused", "refused")
+	n.rise(site)
+	n.reload(site + "timeout 9")
+	n.applyDue(site)
+	want("while all are down", state.AllDownServe)
+
+	n.verdicts("refused", "")
+	n.applyDue(site + "health_all_down serve")
+	want("with a line", state.AllDownServe)
+	n.applyDue(site)
+	n.verdicts("refused", "refused")
+	n.reload(site)
+	want("after one has passed", state.AllDownRefuse)
+
+	n.apply(state.Set{Option: state.OptHealthAllDown, Value: state.Int(int(state.AllDownServe))})
+	n.verdicts("", "")
+	n.applyDue(site)
+	want("after a command", state.AllDownServe)
+}
+
+func TestAStoredServiceGetsSinglePrimaryUnlessTwoPass(t *testing.T) {
+	const site = twoServers + "health redis primary\n"
+	for second, want := range map[string]bool{"a replica": true, "": false} {
+		n := storedByPreviousRelease(t, site+"no single_primary")
+		n.verdicts("", second)
+		n.reload(site)
+		n.verdicts("", "refused")
+		n.reload(site + "timeout 9")
+		in := n.input(site)
+		lacking := in.Plan.Mentioned.LackingSinglePrimary(in.View, &in.Plan.Local)
+		if got := n.health().SinglePrimary; got != want || (len(lacking) == 0) != want {
+			t.Errorf("beside %q: got single_primary %t and the undecided services %q", second, got, lacking)
+		}
+		in = n.input(site + "no single_primary")
+		if lacking := in.Plan.Mentioned.LackingSinglePrimary(in.View, &in.Plan.Local); len(lacking) > 0 {
+			t.Errorf("got the undecided services %q in spite of a line", lacking)
+		}
+	}
+}
+
+func TestANewServiceGetsNoServerThatIsKeptOut(t *testing.T) {
+	maint := state.SetServer{Index: 1, Fields: state.FieldState, Server: state.Server{State: state.Maint}}
+	down := func(reason string) state.Op {
+		return state.SetServer{Index: 1, Fields: state.FieldDown, Server: state.Server{Down: state.Down{Since: 1, Reason: reason}}}
+	}
+	const renamed = "service db\n" + twoServers
+	for _, c := range []struct {
+		op         state.Op
+		text, want string
+	}{
+		{maint, renamed, "is in maint"},
+		{down(health.ErrMaybeSecondPrimary.Error()), renamed, "is excluded"},
+		{down("refused"), renamed, ""},
+		{maint, twoServers + "timeout 9", ""},
+		{maint, strings.TrimSpace(renamed) + " state maint", ""},
+	} {
+		n := started(t, config.Local{DataDir: "data"}, twoServers)
+		n.apply(c.op)
+		before := n.machine.View()
+		n.reload(c.text)
+		if err := CheckNewServices(before, n.machine.View()); (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("%v, then %q: got %v, want %q", c.op, c.text, err, c.want)
+		}
+	}
+}
+
+func TestGoingBackKeepsServersOut(t *testing.T) {
+	n := started(t, config.Local{DataDir: "data"}, twoServers)
+	earlier := n.machine.View()
+	n.apply(state.SetServer{Index: 1, Fields: state.FieldState | state.FieldWeight, Server: state.Server{State: state.Maint, Weight: 9}})
+	kept, err := KeepTakenOut(earlier, n.machine.View())
+	n.must(err)
+	if servers := kept.Service("").Servers; servers[0].State != state.Ready || servers[1].State != state.Maint || servers[1].Weight != 0 {
+		t.Errorf("got %+v, want the earlier settings with only the second server in maint", servers)
+	}
+}
