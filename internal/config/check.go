@@ -144,7 +144,7 @@ func (r Report) AtStart(l *Local) Report {
 // LenientFor is Lenient for those strict findings that known has too, perhaps at another line.
 func (r Report) LenientFor(known Report) Report {
 	left := map[string]int{}
-	for _, f := range known {
+	for _, f := range known.Strict() {
 		left[f.What]++
 	}
 	r = slices.Clone(r)

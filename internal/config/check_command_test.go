@@ -54,6 +54,7 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 		{"acl 1 deny 10.0.0.7; " + site + "client_acl 1", "no acl 1", ""},
 		{"acl 1 permit 10.0.0.7; " + site, "no acl 1", ""},
 		{"acl 1 permit 10.0.0.7; listen 80; server a 10.0.0.1:80; client_acl 1", "no acl 1", ""},
+		{"acl o deny country SE; " + site, "service a client_acl o", "error: access list o: country entries match nobody"},
 		{"geoip_db /a.mmdb; acl o deny country SE; " + office, "no geoip_db", "error: access list o: country entries match nobody"},
 
 		// Routes.

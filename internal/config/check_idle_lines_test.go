@@ -138,6 +138,8 @@ func TestLinesThatCannotAct(t *testing.T) {
 		{"defaults; keepalive; service a; listen 53; protocol udp; server a 10.0.0.1:53; " + site, "", false},
 		{"defaults; ssl_client_certificate require; " + front + shop, "2 defaults: ssl_client_certificate has no effect without ssl_certificate", true},
 		{office + site + "defaults; client_acl office", "7 defaults: client_acl has no effect: no new service follows", true},
+		{site + "route */a closed; " + closed + "; defaults; route */b closed", "9 defaults: route */b has no effect: no new service follows", true},
+		{office + "listen /run/a; server a 10.0.0.1:80 acl office", "3 a server's acl has no effect on a Unix socket", true},
 		{"defaults; timeout 9; defaults; timeout 8; " + site, "2 defaults: timeout has no effect: no new service follows", false},
 		{generated + "now; " + front + "health tcp; " + shop + "health tcp; service more; listen 81; http; redirect https; health tcp", "", false},
 

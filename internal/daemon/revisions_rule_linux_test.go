@@ -193,7 +193,7 @@ func TestAFileThatOverrulesAListWarns(t *testing.T) {
 		for _, command := range []string{"reload", "acl p remove 192.0.2.7", "acl 1 permit 192.0.2.7"} {
 			w.works(command)
 		}
-		w.writeFile("acl q permit 192.0.2.7 / acl q permit 192.0.2.8 / acl 1 permit 192.0.2.7 / acl 1 deny 192.0.2.9")
+		w.writeFile("acl q permit 192.0.2.7 / acl q permit 192.0.2.8 / acl 1 permit 192.0.2.7 / acl 1 deny 192.0.2.9 / client_acl 1")
 		w.revises("reload", noUpload, "changed in it: - acl p permit 192.0.2.7", "access list 1 now permits every client")
 	})
 }
