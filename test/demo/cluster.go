@@ -24,8 +24,10 @@ vip 10.0.0.10/24
 stored_config
 web 8080
 `
-	siteConf = `listen 80
+	siteConf = `service site
+listen 80
 http
+response_timeout 60
 health http /health 200
 server web1 10.0.1.1:80
 server web2 10.0.1.2:80

@@ -152,7 +152,7 @@ func TestFilesAreTheREADMEs(t *testing.T) {
 	if want := readmeBlock(t, "cluster ") + "web 8080\n"; penConf != want {
 		t.Errorf("got pen.conf\n%s\nwant\n%s", penConf, want)
 	}
-	site, _, _ := strings.Cut(readmeBlock(t, "acme_account "), "\nservice plain\n") // the demo has no HTTPS to redirect to
+	_, site, _ := strings.Cut(readmeBlock(t, "acme_account "), "redirect https\n\n") // the demo has no HTTPS to redirect to
 	plain := regexp.MustCompile(`(?m)^acme.*\n`).ReplaceAllString(site, "")
 	if want := strings.Replace(plain, "listen 443", "listen 80", 1); siteConf != want {
 		t.Errorf("got site.conf\n%s\nwant\n%s", siteConf, want)
