@@ -14,7 +14,7 @@ func (r *parser) word(w field, no bool) *Keyword {
 	keyword := lookup(w.text, r.context)
 	switch {
 	case w.text == Unresolved:
-		r.fail(w.column, "the import could not translate a rule that protects the servers: replace the rule that this "+Unresolved+" line names, or accept its loss, and then delete the line", "", "")
+		r.fail(w.column, "the import could not translate a rule: replace the rule that this "+Unresolved+" line names, or accept its loss, and then delete the line", "", "")
 	case keyword == nil:
 		e := r.mistake(w.column, fmt.Sprintf("unknown keyword %q", w.text), "",
 			nearest(strings.ToLower(w.text), r.names(no)))

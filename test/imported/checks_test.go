@@ -155,13 +155,13 @@ func checkCases() []checkCase {
 		{"mysql-check", "option mysql-check", mysql, lenient, lenient},
 		{"mysql-check with a user", "option mysql-check user probe", mysql, strict, lenient},
 		{"pgsql-check", "option pgsql-check user probe", postgres, strict, lenient},
-		{"redis-check", "option redis-check", redis, strict, lenient},
+		{"redis-check", "option redis-check", redis, strict, strict},
 		{"smtpchk", "option smtpchk", smtp, strict, strict},
 		{"ldap-check", "option ldap-check", ldap, strict, lenient},
 		{"tcp-check without rules", "option tcp-check", text, all, all},
 		{"tcp-check with texts", `option tcp-check; tcp-check send state\n; tcp-check expect string ready`, text, strict, strict},
 		{"tcp-check of HTTP", `option tcp-check; tcp-check send GET\ /\ HTTP/1.0\r\n\r\n; tcp-check expect rstring ^HTTP/1..\ 200`, web, strict, strict},
-		{"tcp-check of Redis", `option tcp-check; tcp-check send PING\r\n; tcp-check expect string +PONG`, redis, strict, lenient},
+		{"tcp-check of Redis", `option tcp-check; tcp-check send PING\r\n; tcp-check expect string +PONG`, redis, strict, strict},
 		{"external-check", "option external-check; external-check command /bin/false", text, "", all},
 	}
 }
@@ -208,7 +208,7 @@ func (c checkCase) run(t *testing.T, haproxy string) {
 
 	statistics, metrics := block.Addr(1, rig.ControlPort), block.Addr(2, rig.ControlPort)
 	rig.WriteFile(t, dir, "haproxy.cfg", "global\nnbthread 1\nmaxconn 200\nexternal-check\ninsecure-fork-wanted\nstats socket "+statistics+"\n"+file(1))
-	rig.WriteFile(t, dir, "pen.conf", "metrics "+metrics+"\n"+imported)
+	rig.WriteFile(t, dir, "pen.conf", "metrics "+metrics+"\n"+unresolvedLine.ReplaceAllString(imported, ""))
 	old := rig.Start(t, dir, haproxy, "-db", "-f", "haproxy.cfg")
 	ours := rig.Start(t, dir, pen(t), rig.AsRoot("-f", "-F", "pen.conf")...)
 	await := func(p *rig.Process, want string, verdicts func() map[string]bool) {

@@ -99,7 +99,7 @@ type level int
 const (
 	warned level = iota
 	dangerous
-	blocked // by an UNRESOLVED line
+	blocked // by an UNRESOLVED line about access
 )
 
 type warning struct {
@@ -107,7 +107,9 @@ type warning struct {
 	level level
 }
 
-var unresolvedLine = regexp.MustCompile(`(?m)^UNRESOLVED old\.cfg:(\d+): .*\n`)
+var unresolvedLine = regexp.MustCompile(`(?m)^UNRESOLVED .*\n`)
+
+var lostAccessRule = regexp.MustCompile(`(?m)^UNRESOLVED \(access\) old\.cfg:(\d+): `)
 
 var warningLine = regexp.MustCompile(`(?m)^old\.cfg:(\d+): (warning|danger): .*?(?: \(also lines? ([-\d, ]+)\))?$`)
 
@@ -115,7 +117,7 @@ var warningLine = regexp.MustCompile(`(?m)^old\.cfg:(\d+): (warning|danger): .*?
 var otherSpelling = regexp.MustCompile(`are case-sensitive|takes the longer pattern`)
 
 func warningsIn(report, imported string) (all []warning) {
-	for _, m := range unresolvedLine.FindAllStringSubmatch(imported, -1) {
+	for _, m := range lostAccessRule.FindAllStringSubmatch(imported, -1) {
 		all = append(all, warning{must(strconv.Atoi(m[1])), blocked})
 	}
 	for _, m := range warningLine.FindAllStringSubmatch(report, -1) {

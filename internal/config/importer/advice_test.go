@@ -3,8 +3,8 @@ package importer
 import "testing"
 
 func TestALimitIsRecognizedByWhatItTests(t *testing.T) {
-	rate := []string{"UNRESOLVED", "request_rate"}
-	noRate := []string{"UNRESOLVED", "!request_rate"}
+	rate := []string{"UNRESOLVED (access)", "request_rate"}
+	noRate := []string{"UNRESOLVED (access)", "!request_rate"}
 	for _, c := range []translation{
 		{"in braces", "http-request deny if { sc_http_req_rate(0) gt 200 }", rate},
 		{"named", "acl busy sc_http_req_rate(0) gt 200; http-request deny if busy", rate},
@@ -13,16 +13,17 @@ func TestALimitIsRecognizedByWhatItTests(t *testing.T) {
 		{"variable", "acl busy var(req.limit),sub(req.request_rate) lt 0; http-request deny if busy", rate},
 		{"name of the acl", "acl exchange_rate hdr(X-Kind) a; http-request deny if exchange_rate", noRate},
 		{"name of a header", "http-request deny if { hdr(exchange_rate) a }", noRate},
-		{"named body size", "acl big req.body_size gt 100; http-request deny if big", []string{"UNRESOLVED", "body_max"}},
-		{"small body", "acl small req.body_size lt 100; http-request deny if small", []string{"UNRESOLVED", "!body_max"}},
+		{"named body size", "acl big req.body_size gt 100; http-request deny if big", []string{"UNRESOLVED (access)", "body_max"}},
+		{"a limit or something else", "acl big req.body_size gt 100; acl odd hdr(A) b; http-request deny if odd or big", []string{"UNRESOLVED (access)", "!write `body_max"}},
+		{"small body", "acl small req.body_size lt 100; http-request deny if small", []string{"UNRESOLVED (access)", "!body_max"}},
 	} {
 		c.run(t, "haproxy.cfg", "defaults; mode http; listen web; bind :80; server a 10.0.0.1:80; ", "")
 	}
 }
 
 func TestABindThatAWildcardCoversBlocksNothing(t *testing.T) {
-	covered := []string{"!UNRESOLVED", "!danger", "has the same rules"}
-	lost := []string{"UNRESOLVED", "!has the same rules"}
+	covered := []string{"!UNRESOLVED (access)", "!danger", "has the same rules"}
+	lost := []string{"UNRESOLVED (access)", "!has the same rules"}
 	for _, c := range []translation{
 		{"same rules", "bind 127.0.0.1:8443", covered},
 		{"with an access rule", "bind 127.0.0.1:8443; tcp-request connection reject if { src 10.0.0.0/8 }", covered},
@@ -30,9 +31,9 @@ func TestABindThatAWildcardCoversBlocksNothing(t *testing.T) {
 		{"both families", "bind :::8443; bind [::1]:8443", covered},
 		{"another family", "bind [::1]:8443", lost},
 		{"another option", "bind 127.0.0.1:8443 accept-proxy", lost},
-		{"more ports", "bind 127.0.0.1:8443-8444", []string{"!UNRESOLVED", "\nlisten 127.0.0.1:8444\n"}},
+		{"more ports", "bind 127.0.0.1:8443-8444", []string{"!UNRESOLVED (access)", "\nlisten 127.0.0.1:8444\n"}},
 		{"other servers", "listen b; bind 127.0.0.1:8443; server a 10.0.0.2:6443 check", lost},
-		{"a rule for the address", "bind 127.0.0.1:8443; tcp-request connection reject if { dst 127.0.0.1 }", []string{"UNRESOLVED"}},
+		{"a rule for the address", "bind 127.0.0.1:8443; tcp-request connection reject if { dst 127.0.0.1 }", []string{"UNRESOLVED (access)"}},
 	} {
 		c.run(t, "haproxy.cfg", "listen api; bind 0.0.0.0:8443; server a 10.0.0.1:6443 check; ", "")
 	}

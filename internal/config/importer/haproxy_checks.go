@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"pen/internal/config"
+	"pen/state"
 )
 
 // checkOptions maps haproxy's options for health checks to the most similar check of pen.
@@ -78,8 +81,14 @@ func (h *haproxy) checks(s *service, back *proxy, servers []backendServer) {
 		h.checkPorts(&c, b, servers)
 	}
 	h.checkTransport(&c, b)
+	if slices.Equal(c.words, []string{"redis"}) && !c.password { // `health redis` would pass a server that demands one
+		c.words = []string{"tcp", `PING\r\n`, "+PONG"}
+	}
 	h.checkTiming(&c, back, b)
 	c.say(s)
+	if config.AsksForPrimary(state.Health{Check: strings.Join(c.words, " ")}) {
+		h.notes.add(needless, c.at, "check for a primary", "only one server at a time gets clients: write `no single_primary` if these are poolers of one database")
+	}
 	for i := range servers {
 		switch o := &servers[i]; {
 		case o.checked:
@@ -157,8 +166,6 @@ func (c *check) leniency(option string) string {
 		return refusedUser + ", and use `health postgres primary` to find a primary"
 	case kind == "mysql" && c.user != "": // without a user, haproxy reads only the greeting
 		return refusedUser + ", and name a new user with that password in `health_user`, since haproxy's has none"
-	case kind == "redis" && !c.password:
-		return "a server that demands a password gets clients now: `health tcp PING\\r\\n +PONG` keeps it out"
 	case kind == "ldap":
 		return "a server that refuses an anonymous bind gets clients now: `health exec` can run your own check"
 	}

@@ -32,7 +32,7 @@ func TestPortsShareAServiceOnlyWhereOneEachLosesSomething(t *testing.T) {
 		{"rule about a port", wide + "tcp-request connection reject if { dst_port 21005 }; " + a, lost},
 		{"limit for each port", "bind :21; bind :21000-21999 maxconn 5; " + a, lost},
 		{"too many", "bind :21; bind :21000-29999; " + a, []string{"listen 21\n", "danger: bind :21000-29999"}},
-		{"a further port is taken", wide + a + "; listen own; bind 10.0.0.9:21005; " + a, []string{"UNRESOLVED haproxy.cfg:8: bind 10.0.0.9:21005"}},
+		{"a further port is taken", wide + a + "; listen own; bind 10.0.0.9:21005; " + a, []string{"UNRESOLVED (access) haproxy.cfg:8: bind 10.0.0.9:21005"}},
 		{"itself", wide + a + "; listen own; bind :80; server b 127.0.0.1:21005", []string{"does not connect to itself"}},
 	} {
 		c.run(t, "haproxy.cfg", "defaults; mode tcp; listen l; ", "")
@@ -62,7 +62,7 @@ func TestOneSendAndExpect(t *testing.T) {
 		{"greeting", "; tcp-check expect string SSH-", []string{`health tcp "" SSH-` + "\n", "!warning"}},
 		{"bytes", "; tcp-check send-binary 2222; tcp-check expect binary 00ff", []string{`health tcp \x22\x22 \x00\xff` + "\n", "!warning"}},
 		{"Redis replica", `; tcp-check send info\ replication\r\n; tcp-check expect string role:slave`, []string{"x0a role:slave\n", "!warning"}},
-		{"Redis", `; tcp-check send PING\r\n; tcp-check expect string +PONG`, []string{"health redis\n"}},
+		{"Redis", `; tcp-check send PING\r\n; tcp-check expect string +PONG`, []string{`health tcp PING\r\n +PONG`}},
 		{"time for the reply", "; timeout check 7s; " + ask, []string{"health_timeout 7\n"}},
 		{"port of MySQL", " port 3306; " + ask, []string{line}},
 		{"unchecked server", "; server b 10.0.0.2:80; " + ask, []string{"danger: server without a check"}},

@@ -324,11 +324,12 @@ func (r *rule) backendRules() []*rule {
 // reportUntestable reports a rule that is skipped for a request, although it may apply.
 func (r *rule) reportUntestable() {
 	limit := slices.IndexFunc(r.when.tests, func(t *test) bool { return t.advice != "" })
+	isUnknown := func(t *test) bool { return t.sample == ofUnknown && t.advice == "" }
 	switch {
 	case r.untestable: // the rule has been reported already
 	case r.arg(1) == "auth":
 		r.report(blocking, noAuth)
-	case r.guards() && limit >= 0:
+	case r.guards() && limit >= 0 && !slices.ContainsFunc(r.when.tests, isUnknown): // or the advice would replace only a part
 		r.report(blocking, r.when.tests[limit].advice)
 	case r.guards():
 		r.report(blocking, untestable+noFilter)

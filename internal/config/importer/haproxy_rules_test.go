@@ -11,7 +11,7 @@ import (
 const twoBackends = "defaults; mode http; backend a; server s 10.0.0.1:80; backend b; server s 10.0.0.2:80; frontend f; bind :80; default_backend a; "
 
 func TestRefusalsFailClosed(t *testing.T) {
-	const closed = "\nUNRESOLVED haproxy.cfg:"
+	const closed = "\nUNRESOLVED (access) haproxy.cfg:"
 	for _, c := range []translation{
 		{"path and address", "http-request deny if { path_beg /admin/ } !{ src 10.0.0.0/8 }", []string{"acl a permit 10.0.0.0/8\n", "route */admin/* a-restricted\n", "route * a\n", "service a-restricted\nclient_acl a\n", "!warning"}},
 		{"path and header", "http-request deny if { path_beg /admin/ } !{ hdr(key) 1 }", []string{"route * a\n", closed}},
@@ -83,9 +83,9 @@ func TestLostProtectionBlocksTheStart(t *testing.T) {
 		"use_backend c if METH_POST; backend c; redirect scheme https unless { ssl_fc }; server s 10.0.0.1:80",
 		"use_backend c if { src 192.0.2.0/24 }; backend c; http-request del-header X-User; server s 10.0.0.1:80",
 	} {
-		translation{text, text, []string{"UNRESOLVED haproxy.cfg:10: "}}.run(t, "haproxy.cfg", twoBackends, "")
+		translation{text, text, []string{"UNRESOLVED (access) haproxy.cfg:10: "}}.run(t, "haproxy.cfg", twoBackends, "")
 	}
-	translation{"a line for each", "http-request deny if METH_PUT; http-request deny if METH_TRACE", []string{"UNRESOLVED haproxy.cfg:10: ", "UNRESOLVED haproxy.cfg:11: "}}.run(t, "haproxy.cfg", twoBackends, "")
+	translation{"a line for each", "http-request deny if METH_PUT; http-request deny if METH_TRACE", []string{"UNRESOLVED (access) haproxy.cfg:10: ", "UNRESOLVED (access) haproxy.cfg:11: "}}.run(t, "haproxy.cfg", twoBackends, "")
 	translation{"servers of its own", "use_backend c if { path_beg -i /c }; backend c; http-request del-header X-User; server s 10.0.0.3:80", []string{"!danger"}}.run(t, "haproxy.cfg", twoBackends, "")
 	translation{"stricter than before", "http-request deny unless { path_beg -i /open }", []string{"!danger"}}.run(t, "haproxy.cfg", twoBackends, "")
 }

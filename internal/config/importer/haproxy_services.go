@@ -1,10 +1,13 @@
 package importer
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"pen/state"
 )
 
 // services makes a service for each address on which a frontend listens, and for each target of their
@@ -30,6 +33,9 @@ func (h *haproxy) services(to *setup) {
 		default:
 			h.serve(to, p)
 		}
+	}
+	if len(to.services)+len(h.targets) > state.MaxServices { // lose redirects rather than servers
+		slices.SortStableFunc(h.targets, func(a, b *service) int { return cmp.Compare(min(len(b.servers), 1), min(len(a.servers), 1)) })
 	}
 	for _, s := range h.targets {
 		to.serve(s, s.name, h.notes)

@@ -38,8 +38,7 @@ const checkedAlike = "all servers of a service share one check: the first server
 // passwordFile is where the operator is asked to put the password of a check.
 const passwordFile = "health.password"
 
-// say adds the lines of `health` to a service. Neither haproxy nor keepalived gives a client to a
-// server that fails its checks, even if all do.
+// say adds the lines of `health` to a service.
 func (c *check) say(s *service) {
 	if len(c.words) == 0 {
 		return
@@ -72,7 +71,6 @@ func (c *check) say(s *service) {
 	if c.password {
 		s.say(c.at, "health_password_file", passwordFile)
 	}
-	s.say(c.at, "health_all_down", "refuse")
 }
 
 // onlyConnects reports whether the check finds no more than a client's connect would.

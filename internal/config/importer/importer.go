@@ -75,6 +75,8 @@ func (o Options) translate(sources ...*source) ([]File, *Notes, error) {
 			j.keepalived.parse(s)
 		case s.isPen():
 			return nil, nil, fmt.Errorf("%s: is already a pen configuration", s.name)
+		case s.isNginx():
+			return nil, nil, fmt.Errorf("%s: is a configuration of nginx, and the import reads only those of haproxy and keepalived", s.name)
 		case s.isHaproxy():
 			j.haproxy = append(j.haproxy, s)
 		default:

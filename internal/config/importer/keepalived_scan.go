@@ -3,6 +3,7 @@ package importer
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -260,6 +261,13 @@ func (s *source) isKeepalived() bool {
 func (s *source) isHaproxy() bool {
 	return s.beginsLine("global", "defaults", "listen", "frontend", "backend")
 }
+
+// isNginx reports whether the text has a block of nginx, whose `listen` would pass for haproxy's.
+func (s *source) isNginx() bool {
+	return slices.ContainsFunc(s.lines, nginxBlock.MatchString)
+}
+
+var nginxBlock = regexp.MustCompile(`^\s*(http|stream|events|server|upstream\s+\S+)\s*\{\s*$`)
 
 // beginsLine reports whether a line begins with one of the words.
 func (s *source) beginsLine(words ...string) bool {

@@ -17,8 +17,8 @@ const (
 	mistake  severity = iota // the source has an error
 	missing                  // the new file lacks a setting of the source
 	needless                 // nothing is lost without it
-	danger                   // traffic goes elsewhere
-	blocking                 // what was kept from the servers could reach them, so pen refuses the new file
+	danger                   // traffic goes elsewhere; from here on, pen refuses the new file
+	blocking                 // what was kept from the servers could reach them
 )
 
 func (s severity) String() string {
@@ -31,7 +31,7 @@ type Notes struct {
 	byText   map[noteKey]*note
 	lines    map[config.Pos]bool // the source lines that have a note
 	mistakes int
-	dangers  []remark // for the comments in the new file
+	dangers  []remark // for the UNRESOLVED lines of the new file
 }
 
 // remark is a message about one line of the source.
@@ -150,7 +150,7 @@ func (o *note) String() string {
 		}
 		text = strings.Join(subjects, ", ") + more + ": " + text
 	}
-	if o.severity == blocking {
+	if o.severity >= danger {
 		text += "; pen refuses the file until you delete its " + config.Unresolved + " line"
 	}
 	if rest := lineRanges(o.at[1:]); rest != "" {

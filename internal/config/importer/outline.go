@@ -77,10 +77,11 @@ func (r remark) entry(service string) entry {
 	if r.subject != "" {
 		place += ": " + r.subject
 	}
-	if r.severity == danger {
-		place = "DANGER " + place
+	effect := "(traffic) "
+	if r.severity == blocking {
+		effect = "(access) "
 	}
-	return entry{service: service, comment: place + ": " + r.text, blocks: r.severity == blocking}
+	return entry{service: service, comment: effect + place + ": " + r.text, blocks: true}
 }
 
 func (o outline) text() []byte {

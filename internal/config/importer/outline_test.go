@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestDangersComeLastAndLeaveAComment(t *testing.T) {
+func TestDangersComeLastAndLeaveALine(t *testing.T) {
 	file, notes, complete := translated(t, parseSource(t, "/etc/haproxy.cfg", `listen a
 bind :80
 server s 10.0.0.1:80
@@ -23,7 +23,7 @@ description shop
 	if got, want := strings.Join(levels, " "), "warning: note: danger:"; got != want || complete {
 		t.Errorf("got %q and complete %v, want %q in\n%s", got, complete, want, notes)
 	}
-	if want := "listen 81\n# DANGER haproxy.cfg:6: use-server: "; !strings.Contains(file, want) || strings.Count(file, "#") != 1 {
-		t.Errorf("want one comment, %q, in\n%s", want, file)
+	if want := "listen 81\nUNRESOLVED (traffic) haproxy.cfg:6: use-server: "; !strings.Contains(file, want) || strings.Count(file, "UNRESOLVED") != 1 {
+		t.Errorf("want one line, %q, in\n%s", want, file)
 	}
 }
