@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +39,12 @@ func (c Country) String() string {
 // maxDatabaseSize is the largest GeoIP file that is read, in bytes. Country databases have about 10 MB,
 // city databases ten times as much.
 const maxDatabaseSize = 512 << 20
+
+// A MaxMind database ends with its metadata, which begins with a marker and has a limited size.
+const (
+	metadataMarker  = "\xAB\xCD\xEFMaxMind.com"
+	maxMetadataSize = 128 << 10
+)
 
 // checkEvery is how often the GeoIP file is checked for changes.
 const checkEvery = time.Second
@@ -183,6 +190,14 @@ func CheckCountries(file string) error {
 // readDatabase reads a database. It decodes every record now, so that corruption is found at load
 // time, and keeps each record's country by offset, so that a lookup decodes nothing.
 func readDatabase(file string) (*database, error) {
+	// A wrong file within the size limit could still use up the memory.
+	tail, err := files.ReadTail(file, maxDatabaseSize, maxMetadataSize)
+	if err != nil {
+		return nil, err
+	}
+	if !bytes.Contains(tail, []byte(metadataMarker)) {
+		return nil, fmt.Errorf("read %s: is not a MaxMind database", file)
+	}
 	raw, err := files.Read(file, maxDatabaseSize)
 	if err != nil {
 		return nil, err

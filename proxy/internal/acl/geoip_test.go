@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -147,6 +148,23 @@ func TestDatabasesWithoutCountriesAreRefused(t *testing.T) {
 		if _, err := parseDatabase(c.raw); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 		}
+	}
+}
+
+func TestALargeWrongFileIsRefusedUnread(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "site.tar")
+	if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Truncate(file, 64<<20)); err != nil {
+		t.Fatal(err)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	err := CheckCountries(file)
+	runtime.ReadMemStats(&after)
+	if err == nil || !strings.Contains(err.Error(), "is not a MaxMind database") {
+		t.Errorf("got %v, want that it is no database", err)
+	}
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 8<<20 {
+		t.Errorf("%d bytes were allocated, want far fewer than the file has", allocated)
 	}
 }
 
