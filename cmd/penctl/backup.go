@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -14,6 +15,11 @@ import (
 
 // maxBackup is the size in bytes of the largest backup that pen restores.
 const maxBackup = 1 << 30
+
+// backupName begins a backup of any format.
+const backupName = "pen backup "
+
+var errLargeBackup = fmt.Errorf("the backup is larger than %d bytes", maxBackup)
 
 // streams reports whether the command is `cluster backup -` or `cluster restore -`, as verb says.
 func (r *request) streams(verb string) bool {
@@ -53,9 +59,23 @@ func (r *request) readBackup() (err error) {
 	if isTerminal(os.Stdin) {
 		return errors.New("cluster restore - reads a backup from standard input; redirect it from a file")
 	}
-	r.Input, err = io.ReadAll(io.LimitReader(os.Stdin, maxBackup+1))
-	if len(r.Input) > maxBackup {
-		return fmt.Errorf("the backup is larger than %d bytes", maxBackup)
-	}
+	r.Input, err = loadBackup(os.Stdin)
 	return err
+}
+
+// loadBackup reads a backup of at most maxBackup bytes. Of anything else it returns only the beginning, which
+// pen refuses with a reason, so that a wrong file cannot use up the memory.
+func loadBackup(f *os.File) ([]byte, error) {
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > maxBackup {
+		return nil, errLargeBackup
+	}
+	head, err := io.ReadAll(io.LimitReader(f, int64(len(backupName))))
+	if err != nil || string(head) != backupName {
+		return head, err
+	}
+	all, err := io.ReadAll(io.LimitReader(io.MultiReader(bytes.NewReader(head), f), maxBackup+1))
+	if len(all) > maxBackup {
+		return nil, errLargeBackup
+	}
+	return all, err
 }

@@ -150,8 +150,8 @@ func (r *request) edit(ctx context.Context, u *config.Upload, args []string) (dr
 	if err := cmd.Run(); err != nil {
 		return draft, fmt.Errorf("%s: %w: nothing was changed", editor, err)
 	}
-	u.Files[name], err = os.ReadFile(draft)
-	if bytes.Equal(u.Files[name], text) {
+	err = supplyFile(u, name, draft)
+	if bytes.Equal(u.Files[path.Clean(name)], text) {
 		r.Notices.Add(notice.Notice{Kind: notice.KindHint, Text: "the text is unchanged; an editor with its own window must wait for it, as with VISUAL='code --wait'"})
 	}
 	return draft, err
