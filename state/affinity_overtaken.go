@@ -14,6 +14,10 @@ import (
 // less.
 const overtakenAfter Time = 100
 
+// OvertakenBy returns the latest time with which a command counts as overtaken by one of time t. The
+// visits of such a command replace no server that a client has got in the same second or later.
+func OvertakenBy(t Time) Time { return t - overtakenAfter - 1 }
+
 // overtakenSince returns the time of the command that is being applied, if that time lies more than
 // overtakenAfter behind the state's time. Otherwise it returns 0.
 func (d *viewDraft) overtakenSince() Time {
@@ -33,17 +37,17 @@ func (t *Table) keepLaterChoices(visits []Visit, proposedAt Time, rest func()) [
 		if rest != nil && (i+1)%visitsAtOnce == 0 {
 			rest()
 		}
-		if _, superseded := t.ServerSince(v.Client, proposedAt-1000*Time(v.Ago)); superseded {
+		if t.hasServerSince(v.Client, proposedAt-1000*Time(v.Ago)) {
 			visits[i].Server = KeepServer
 		}
 	}
 	return visits
 }
 
-// ServerSince returns the client's server, if the client was last seen no earlier than `at`. A visit in
-// the same second counts as later, because the table stores whole seconds, and a takeover can take less
-// than a second.
-func (t *Table) ServerSince(client netip.Addr, at Time) (server int, ok bool) {
+// hasServerSince reports whether the client has a server, and was last seen no earlier than `at`. A visit
+// in the same second counts as later, because the table stores whole seconds, and a takeover can take
+// less than a second.
+func (t *Table) hasServerSince(client netip.Addr, at Time) bool {
 	e, ok := t.Lookup(client)
-	return e.Server, ok && e.Server != None && e.Used/1000 >= at/1000
+	return ok && e.Server != None && e.Used/1000 >= at/1000
 }

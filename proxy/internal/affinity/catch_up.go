@@ -2,7 +2,6 @@ package affinity
 
 import (
 	"context"
-	"net/netip"
 	"slices"
 
 	"pen/state"
@@ -10,32 +9,27 @@ import (
 
 // A holder that is cut off cannot save its last new clients, so its successor gives them other servers,
 // often within a second. The affinity table cannot order visits that are so close, and would move those
-// clients again when the former holder returns. So the former holder looks at the table before it
-// repeats a batch.
+// clients again when the former holder returns. So the former holder repeats its batch as an overtaken
+// command, which replaces no later choice. A look at its own table would not do, since the successor's
+// choice may arrive between that look and the batch.
 
-// catchUp prepares a batch for a retry after failed proposals, if the batch has new clients. It waits
-// until this node has applied what the other nodes have saved meanwhile. If they have given one of the
-// new clients a server, it puts that server into visits. The caller holds the lock at.flushing.
-func (at *Table) catchUp(ctx context.Context, cfg *tableConfig, batch []visit, visits []state.Visit, now state.Time) error {
+// catchUp returns the time with which a batch is to be proposed. That is now, unless the batch has new
+// clients and follows a failed proposal. catchUp then saves the batch's other clients, whose changes of
+// server must count in any case, and returns an overtaken time. The caller holds the lock at.flushing.
+func (at *Table) catchUp(ctx context.Context, cfg *tableConfig, batch []visit, now state.Time) (state.Time, error) {
 	if !at.failing.Load() || !slices.ContainsFunc(batch, func(v visit) bool { return v.fresh }) {
-		return nil
+		return now, nil
 	}
-	// Saving an empty batch waits for the earlier commands. A result with an index means that the
-	// cluster has applied that batch, even if this node has not. That counts as success, because a node
-	// with a stuck disk cannot catch up any further.
-	if r, err := at.save(ctx, cfg, nil, now); err != nil && r.Index == 0 && r.Err == nil {
-		return err
-	}
-	table, reassigned := at.config.Load().table, map[netip.Addr]int{}
+	var known []state.Visit
 	for _, v := range batch {
-		if server, ok := table.ServerSince(v.client, v.used); ok && v.fresh {
-			reassigned[v.client] = server
+		if !v.fresh {
+			known = append(known, v.at(now))
 		}
 	}
-	for i, v := range visits {
-		if server, ok := reassigned[v.Client]; ok {
-			visits[i].Server = server
-		}
+	// Even without clients, this command brings the state's time to now. A result with an index means
+	// that the cluster has applied it, even if this node has not, as with a stuck disk.
+	if r, err := at.save(ctx, cfg, known, now); err != nil && r.Index == 0 && r.Err == nil {
+		return 0, err
 	}
-	return nil
+	return state.OvertakenBy(now), nil
 }

@@ -153,9 +153,9 @@ func (at *Table) flushBatch(ctx context.Context) (int, error) {
 	}
 	at.logOverflow()
 	var r state.Result
-	err := at.catchUp(ctx, cfg, batch, visits, now)
+	proposedAt, err := at.catchUp(ctx, cfg, batch, now)
 	if err == nil {
-		r, err = at.save(ctx, cfg, slices.Insert(visits, 0, earlier...), now)
+		r, err = at.save(ctx, cfg, slices.Insert(visits, 0, earlier...), proposedAt)
 	}
 	if err != nil && r.Err == nil {
 		at.failures.Add(1)
