@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"pen/cluster"
 	"pen/internal/base/wait"
 )
 
@@ -17,16 +18,23 @@ func (m *member) serveWithoutLeader(ctx context.Context) {
 	// With stored_config, only the state on disk can tell whether this node needs a lease.
 	mayNeedNone := m.needsNoLease(m.filePlan().View) || m.local.Load().StoredConfig
 	for m.ready() != nil && wait.Sleep(ctx, diskStateRetry) {
-		s := m.node.Status()
-		// A node with a stuck disk cannot catch up with any leader.
-		self, _ := s.Find(s.Self.String())
-		if s.Voters > 0 &&
-			(s.Leader == "" || self.DiskStuck) &&
-			s.NotMemberReason == "" &&
-			(mayNeedNone || (s.Quorum && s.LiveVoters < s.Voters)) {
+		if needsDiskState(m.node.Status(), mayNeedNone) {
 			m.useDiskState()
 		}
 	}
+}
+
+// needsDiskState reports whether a node with the status s, which does not know the settings yet, should
+// take them from its disk. mayNeedNoLease says that it may have services that run without a lease.
+func needsDiskState(s cluster.NodeStatus, mayNeedNoLease bool) bool {
+	// A leader that lacks the settings has committed nothing, and no other node can tell it more. A node
+	// with a stuck disk cannot catch up with any leader.
+	self, _ := s.Find(s.Self.String())
+	leaderless := s.Leader == "" || s.Leader == s.Self.String() || self.DiskStuck
+	return s.Voters > 0 &&
+		leaderless &&
+		s.NotMemberReason == "" &&
+		(mayNeedNoLease || (s.Quorum && s.LiveVoters < s.Voters))
 }
 
 // useDiskState takes the log on this node's disk as the cluster's settings. It is for a node that
