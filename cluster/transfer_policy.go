@@ -55,7 +55,7 @@ func (t *Transfers) applyPolicy(ctx context.Context, c *raftCore) (again bool) {
 	} else if d.Gain {
 		t.recordCapacityMove(c, c.raft.CurrentTerm())
 	}
-	attempt := transferAttempt{term: c.raft.CurrentTerm(), to: to, why: why}
+	attempt := transferAttempt{term: c.raft.CurrentTerm(), to: to, why: WithoutMeasurements(why)}
 	retry := attempt == p.failed
 	if !retry {
 		t.log.Info("transferring the address", "reason", why, "member", t.label(to))
@@ -67,10 +67,12 @@ func (t *Transfers) applyPolicy(ctx context.Context, c *raftCore) (again bool) {
 	case err != nil && !t.leaders.lease().Valid:
 		return true // the lease has ended, so this node holds nothing
 	case err != nil:
-		if !retry || err.Error() != p.failure {
+		failure := WithoutMeasurements(err.Error())
+		if !retry || failure != p.failure {
 			t.log.Warn("transfer of the address failed", "reason", why, "err", err)
 		}
-		p.failed, p.failure = attempt, err.Error()
+		p.failed = attempt
+		p.failure = failure
 		pause := max(time.Second, 2*t.timeout.get())
 		if !serves && !plan.ifPrepared {
 			pause = t.timeout.get() // retry soon: the target may be the only candidate, and the address may be unserved

@@ -172,7 +172,7 @@ func (u *upgrader) run(ctx context.Context) {
 		}
 		before := u.waitReason()
 		u.wait(err)
-		if why := u.waitReason(); why != before {
+		if why := u.waitReason(); cluster.WithoutMeasurements(why) != cluster.WithoutMeasurements(before) {
 			u.log.Info("upgrade waits", "why", why)
 		}
 		return false
