@@ -28,8 +28,27 @@ func (v *VIP) fenceLoop(ctx context.Context) {
 			return
 		case <-v.wakeFence:
 		case <-timer.C:
+		case renewed := <-v.renewals:
+			timer.Reset(v.fenceStep())
+			close(renewed)
+			continue
 		}
 		timer.Reset(v.fenceStep())
+	}
+}
+
+// RenewFence brings the fence in line with Desired, and returns when that is done or ctx ends. It is for
+// packets that are sent only once, such as resets: after a pause of this process the fence has expired,
+// although the lease may still be valid. It never opens the fence beyond Desired.
+func (v *VIP) RenewFence(ctx context.Context) {
+	renewed := make(chan struct{})
+	select {
+	case v.renewals <- renewed:
+	case <-ctx.Done():
+	}
+	select {
+	case <-renewed:
+	case <-ctx.Done():
 	}
 }
 

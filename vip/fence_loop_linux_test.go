@@ -52,6 +52,40 @@ func TestTheFenceFollowsANewTimeout(t *testing.T) {
 	})
 }
 
+func TestRenewFenceReturnsWithTheFenceThatIsDesired(t *testing.T) {
+	h := steadyHolder(newLab(t))
+	c := h.nft()
+	pass := &nftables.Set{Name: "pass_v4", Table: &nftables.Table{Name: "pen_lab", Family: nftables.TableFamilyINet}}
+	renew := func() (elements int) {
+		t.Helper()
+		if w := h.ask(line{Do: "renew fence", Stand: patienceOfTests / 2}); w.Err != "" {
+			t.Fatal(w.Err)
+		}
+		all, err := c.GetSetElements(pass)
+		must(t, err)
+		return len(all)
+	}
+	c.FlushSet(pass) // as if the element had expired
+	must(t, c.Flush())
+	if got := renew(); got != 1 {
+		t.Errorf("with a lease: got %d elements, want an open fence", got)
+	}
+	h.do(line{Do: "want"})
+	h.until("released", clean)
+	if got := renew(); got != 0 {
+		t.Errorf("without a lease: got %d elements, want a closed fence", got)
+	}
+}
+
+func TestRenewFenceGivesUpOnAStalledLoop(t *testing.T) {
+	h := steadyHolder(newLab(t))
+	h.ask(line{Do: "stall fence"})
+	defer h.do(line{Do: "resume"})
+	if got := h.ask(line{Do: "renew fence", Stand: 100 * time.Millisecond}).Err; got == "" {
+		t.Error("RenewFence returned before its context ended, although nothing was renewed")
+	}
+}
+
 // The kernel would reset the clients of a service that is served from a packet socket.
 func TestAPortIsDroppedWhileTheAddressIsHeld(t *testing.T) {
 	l := newLab(t)

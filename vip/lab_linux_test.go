@@ -56,7 +56,7 @@ func TestMain(m *testing.M) {
 
 // A line is an order to a node.
 type line struct {
-	Do       string // config, check, addresses, want, conn, listen, drain, kernel path, untrack, announce, fence timeout, drop port, reserve, free, stall addresses, stall fence, begin exit, resume, quit
+	Do       string // config, check, addresses, want, conn, listen, drain, kernel path, untrack, announce, fence timeout, renew fence, drop port, reserve, free, stall addresses, stall fence, begin exit, resume, quit
 	Vips     []string
 	Name     string
 	Lease    time.Duration
@@ -187,6 +187,11 @@ func node() int {
 			v.Announce()
 		case "fence timeout":
 			v.SetFenceTimeout(l.Lease)
+		case "renew fence":
+			limited, cancel := context.WithTimeout(ctx, l.Stand)
+			v.RenewFence(limited)
+			say(word{Text: l.Do, Err: errorText(limited.Err())})
+			cancel()
 		case "drop port":
 			at := netip.MustParseAddrPort(l.Addr)
 			v.DropPorts([]Port{{Addr: at.Addr(), Port: at.Port()}})

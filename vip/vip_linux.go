@@ -47,6 +47,8 @@ type VIP struct {
 	// These wake the loops; each buffers one signal.
 	wakeFence, wakeAddresses, wakeForwarder, wakeFilters wait.Signal
 
+	renewals chan chan<- struct{} // asks fenceLoop for a step; it then closes the channel that it received
+
 	// Owned by fenceLoop.
 	fence          *fence
 	renewalSocket  renewalSocket
@@ -146,6 +148,7 @@ func New(cfg Config) (*VIP, error) {
 		cfg:           cfg,
 		claims:        claims,
 		log:           cfg.logger(),
+		renewals:      make(chan chan<- struct{}),
 		wakeFence:     wait.NewSignal(),
 		wakeAddresses: wait.NewSignal(),
 		wakeForwarder: wait.NewSignal(),

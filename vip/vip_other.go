@@ -48,6 +48,9 @@ func (*VIP) SetAddresses([]Address) error { return errors.ErrUnsupported }
 // SetFenceTimeout does nothing.
 func (*VIP) SetFenceTimeout(time.Duration) {}
 
+// RenewFence does nothing.
+func (*VIP) RenewFence(context.Context) {}
+
 // SetDesired does nothing.
 func (*VIP) SetDesired(Desired) {}
 

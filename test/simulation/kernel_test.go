@@ -115,6 +115,7 @@ func (k *kernel) KernelState() vip.State {
 func (k *kernel) Allowed() (packets, answers bool) { s := k.State(); return s.Held, s.Answering }
 func (k *kernel) Changed() <-chan struct{}         { return k.changed.Next() }
 func (*kernel) SetFenceTimeout(time.Duration)      {}
+func (*kernel) RenewFence(context.Context)         {}
 func (*kernel) DropPorts([]vip.Port)               {}
 
 func (*kernel) Delays() holder.Delays {

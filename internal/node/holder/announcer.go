@@ -73,9 +73,10 @@ type Delays struct {
 	Announce time.Duration
 }
 
-// A Fence enforces the lease in the kernel. See vip.VIP for the first three methods.
+// A Fence enforces the lease in the kernel. See vip.VIP for the first four methods.
 type Fence interface {
 	SetFenceTimeout(time.Duration)
+	RenewFence(context.Context)
 	DropPorts([]vip.Port)
 	Allowed() (packets, answers bool)
 	// KernelState returns the safeguards in effect, and what has interfered with them.
@@ -122,6 +123,7 @@ func (inert) Changed() <-chan struct{}         { return nil }
 func (inert) Delays() Delays                   { return Delays{Transfer: time.Second} }
 
 func (inert) SetFenceTimeout(time.Duration)    {}
+func (inert) RenewFence(context.Context)       {}
 func (inert) DropPorts([]vip.Port)             {}
 func (inert) Allowed() (packets, answers bool) { return false, false }
 func (inert) KernelState() vip.State           { return vip.State{} }

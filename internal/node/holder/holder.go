@@ -326,7 +326,17 @@ func (h *Holder) stopAnswering(term uint64) {
 // while the addresses are here.
 func (h *Holder) resetConns(term uint64) {
 	h.OnEvent(TermEnding, term)
+	h.renewFence()
 	h.Traffic.SetMode(proxy.Standby)
+}
+
+// renewFence reopens a fence that has expired during a pause of this process, if the last Desired still
+// allows that. A reset is sent only once, so a client that only reads would never learn of one that the
+// fence has dropped.
+func (h *Holder) renewFence() {
+	ctx, cancel := context.WithTimeout(context.Background(), h.HeartbeatTimeout())
+	defer cancel()
+	optional[Fence](h.Address).RenewFence(ctx)
 }
 
 // removeAddrs stops relaying, removes the addresses, and waits until they are gone.

@@ -1,6 +1,7 @@
 package holder
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/base/wait"
 )
 
 // holdTerm3 returns when the Holder has the addresses, and forgets how it got them.
@@ -93,6 +95,43 @@ func TestTheOldHolderServesUntilTheSuccessorsAnnouncementsHaveArrived(t *testing
 			expect(t, w.lines(), "leaving 3", "standby, clear false", "want hold false answer false", "standby 3")
 		})
 	})
+}
+
+// lapsedKernel has a fence that has expired, and that takes some time to renew.
+type lapsedKernel struct {
+	kernel
+	Fence
+	takes time.Duration
+}
+
+func (k lapsedKernel) RenewFence(ctx context.Context) {
+	if wait.Sleep(ctx, k.takes) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.did("fence renewed")
+	}
+}
+
+func TestResetsWaitForTheFenceButNotForever(t *testing.T) {
+	for takes, want := range map[time.Duration][]string{
+		beat / 2:  {"leaving 3", "fence renewed", "standby, clear false", "want hold false answer false", "standby 3"},
+		time.Hour: {"leaving 3", "standby, clear false", "want hold false answer false", "standby 3"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld()
+			h := w.holder()
+			h.Address = lapsedKernel{kernel{w}, inert{}, takes}
+			play(t, w, h, func() {
+				w.holdTerm3()
+				w.set(cluster.Lease{Term: 3, Transferring: true})
+				time.Sleep(beat / 2)
+				w.takeLines()
+				w.lead(4)
+				time.Sleep(2 * beat)
+				expect(t, w.lines(), want...)
+			})
+		})
+	}
 }
 
 // After a failed transfer the lease is back, but this node passes it on without beginning a term.
