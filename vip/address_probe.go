@@ -78,6 +78,8 @@ const (
 	// timeout. Three of a holder's periodic probes (ProbeTasks.Beacon) take longer, and so do not
 	// count.
 	probeSpan = 1600 * time.Millisecond
+	// claimSpan is the same for three probes and the claim that follows them, one interval later.
+	claimSpan = probeSpan * probeTimes / (probeTimes - 1)
 )
 
 // recordProbe records a probe, and reports whether the machine has now sent three probes for that
@@ -109,22 +111,42 @@ func (a *addressProbers) recordProbe(mac net.HardwareAddr, addr netip.Addr, at t
 
 // prober returns a machine's entry. A new one replaces the oldest if there is no room.
 func (a *addressProbers) prober(mac net.HardwareAddr) *addressProber {
-	name := mac.String()
-	i := slices.IndexFunc(a.all, func(o addressProber) bool { return o.mac == name })
-	if i >= 0 {
+	if i := a.index(mac); i >= 0 {
 		return &a.all[i]
 	}
 	if len(a.all) == maxAddressProbers {
 		a.all = a.all[1:]
 	}
-	a.all = append(a.all, addressProber{mac: name, probes: map[netip.Addr][probeTimes]time.Time{}})
+	a.all = append(a.all, addressProber{mac: mac.String(), probes: map[netip.Addr][probeTimes]time.Time{}})
 	return &a.all[len(a.all)-1]
 }
 
-// forget clears the recorded probes of a machine that has claimed an address. They must not count as a
-// sign of lost replies: a holder sends probes with its announcements, and may soon probe again to take
-// the address back.
-func (a *addressProbers) forget(mac net.HardwareAddr) {
+// recordClaim records that a machine has claimed an address. It reports whether the machine had sent two
+// probes for one address just before, and if so returns the run from the first of those to the claim.
+// Such a machine has heard neither reply, and its third probe was lost.
+//
+// The machine's probes are then forgotten: a holder sends probes with its announcements, and may soon
+// probe again to take the address back.
+func (a *addressProbers) recordClaim(mac net.HardwareAddr, at time.Time) (ProbeRun, bool) {
+	i := a.index(mac)
+	if i < 0 {
+		return ProbeRun{}, false
+	}
+	run := ProbeRun{Last: at}
+	for _, t := range a.all[i].probes {
+		if first := t[probeTimes-2]; first.After(run.First) {
+			run.First = first
+		}
+	}
+	a.all = slices.Delete(a.all, i, i+1)
+	if run.First.IsZero() || at.Sub(run.First) > claimSpan {
+		return ProbeRun{}, false
+	}
+	return run, true
+}
+
+// index returns the position of a machine's entry, or -1.
+func (a *addressProbers) index(mac net.HardwareAddr) int {
 	name := mac.String()
-	a.all = slices.DeleteFunc(a.all, func(o addressProber) bool { return o.mac == name })
+	return slices.IndexFunc(a.all, func(o addressProber) bool { return o.mac == name })
 }

@@ -34,7 +34,8 @@ type ProbeResult struct {
 	// address since that series began.
 	Free bool
 	// RepeatedProbes is when another machine last probed for the same address three times within
-	// probeSpan. If the probes were answered, that machine does not hear the replies. Zero: never.
+	// probeSpan, or twice just before it claimed an address. If the probes were answered, that machine
+	// does not hear the replies. Zero: never.
 	RepeatedProbes ProbeRun
 	// ProbedAgain is when another machine last repeated its probe for an address, within half of
 	// probeSpan.

@@ -290,7 +290,9 @@ func (n *NetworkWatch) onFrame(on string, frame []byte, at time.Time) {
 	case ours:
 		n.claimed = at
 		n.by = mac
-		n.addressProbers.forget(mac)
+		if run, ok := n.addressProbers.recordClaim(mac, at); ok {
+			n.repeatedProbes = run
+		}
 		n.wakeup.Send()
 	default:
 		answers := m.Reply && slices.ContainsFunc(n.ownMACs, func(own net.HardwareAddr) bool { return equalMAC(own, m.To) })

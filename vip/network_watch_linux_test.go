@@ -265,7 +265,6 @@ func TestOfTwoProbingNodesTheLowerMACProceeds(t *testing.T) {
 func TestAClaimEndsARunOfProbes(t *testing.T) {
 	withListeningWatch(t, ProbeTasks{Beacon: true}, func(n listeningWatch) {
 		n.hearProbe(highMAC)
-		n.hearProbe(highMAC)
 		n.hear(neigh.Gratuitous(highMAC, vip4))
 		n.hearProbe(highMAC)
 		n.hearProbe(highMAC)
@@ -277,6 +276,40 @@ func TestAClaimEndsARunOfProbes(t *testing.T) {
 			n.t.Errorf("after three: the run ends at %v, want %v", got, want)
 		}
 	})
+}
+
+func TestAClaimStandsInForOneLostProbe(t *testing.T) {
+	const slowest = 2 * time.Second / 3 // the probe interval with the longest heartbeat timeout
+	for _, c := range []struct {
+		name    string
+		probes  int
+		pause   time.Duration // after each probe
+		claimer net.HardwareAddr
+		want    bool
+	}{
+		{"two probes", 2, 0, highMAC, true},
+		{"two slow probes", 2, slowest * 3 / 2, highMAC, true},
+		{"a holder's periodic probe", 1, 0, highMAC, false},
+		{"no probe", 0, 0, highMAC, false},
+		{"probes of an earlier cut", 2, 2 * slowest, highMAC, false},
+		{"another machine's probes", 2, 0, lowMAC, false},
+	} {
+		withListeningWatch(t, ProbeTasks{Beacon: true}, func(n listeningWatch) {
+			began := time.Now()
+			for range c.probes {
+				n.hearProbe(highMAC)
+				time.Sleep(c.pause)
+			}
+			n.hear(neigh.Gratuitous(c.claimer, vip4))
+			var want ProbeRun
+			if c.want {
+				want = ProbeRun{First: began.Add(100 * time.Millisecond), Last: time.Now()}
+			}
+			if got := n.Result().RepeatedProbes; got != want {
+				n.t.Errorf("%s: got the run %v, want %v", c.name, got, want)
+			}
+		})
+	}
 }
 
 func TestOnlyAClaimShowsThatTheHolderAnswers(t *testing.T) {

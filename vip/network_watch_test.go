@@ -162,7 +162,7 @@ func TestWhoDoesNotHear(t *testing.T) {
 		if a.again.IsZero() != (want == 0) {
 			t.Errorf("one probe every %v: probed again at %v", every, a.again)
 		}
-		a.forget(mac)
+		a.recordClaim(mac, time.Unix(1010, 0))
 		if _, ok := a.recordProbe(mac, probedAddr(0), time.Unix(1010, 0)); ok {
 			t.Error("who has the address is taken for one that wants it")
 		}
