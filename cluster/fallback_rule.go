@@ -378,12 +378,20 @@ func (e Evidence) decideTakeover(hb time.Duration) Decision {
 	return Decision{Act: ActAcquire, Why: fmt.Sprintf("the other node is silent, %s answers, and nobody has the address", e.Name), HoldTime: e.holdTime(hb)}
 }
 
-// decideOnOrder decides a takeover that an operator has ordered. A peer that can be heard proves
-// the operator wrong, so the usual silence is still required, unless the peer abstains or its process
-// has exited.
+// mayBeRunning reports whether the peer has been silent too briefly for a takeover on an operator's order.
+// A peer that can be heard proves the operator wrong, so the usual silence is still required, unless the
+// peer abstains or its process has exited.
+func (e PeerEvidence) mayBeRunning(hb time.Duration) bool {
+	return !e.ProcessEnded && !e.Abstains && e.Silence < requiredSilence(hb)
+}
+
+// IsHeard reports whether the peer is heard on some path, so that an operator's order would be refused.
+func (e PeerEvidence) IsHeard(hb time.Duration) bool { return e.Path != "" && e.mayBeRunning(hb) }
+
+// decideOnOrder decides a takeover that an operator has ordered.
 func (e Evidence) decideOnOrder(hb time.Duration) Decision {
 	switch {
-	case !e.ProcessEnded && !e.Abstains && e.Silence < requiredSilence(hb):
+	case e.mayBeRunning(hb):
 		return waitDecision(cmp.Or(e.heardText(hb), fmt.Sprintf("the other node has not been silent for %v", requiredSilence(hb))))
 	case e.RunningFor < hb:
 		return waitDecision("this process did not run for a moment")

@@ -93,6 +93,7 @@ func (m *member) selfStatus() commands.SelfStatus {
 		Readiness: s.Readiness, Address: m.addressState(), VIP: m.owner.HasAddresses(), Witness: m.self.Witness,
 		Status: s.Published, Lease: m.node.Lease(), Anycast: s.Anycast, KeepReason: s.KeepReason, UpgradeWaits: m.upgrader.waitReason(),
 	}
+	h.HearsPeer = m.node.Fallback.PeerEvidence().IsHeard(m.node.Fallback.Timeout(false))
 	h.Survival = m.survivalStatus()
 	drain := m.drains.Status()
 	h.Drain = commands.DrainStatus{Draining: drain.Draining, Left: drain.Left, Kept: drain.Kept}

@@ -58,6 +58,9 @@ func (s *clusterStatus) idleSurvivor() warning {
 	why := "the other node is not heard; if it is off, no client is served"
 	if s.HearsMajority() {
 		why, fix = "a failed disk prevents an election", "repair the disk, or run `cluster takeover` on the node whose disk works; if that is refused, stop pen on the other one"
+	} else if s.hearsPeer {
+		why = "the other node runs, but no connection to it works; unless it holds the address, no client is served"
+		fix = "let TCP pass between the two nodes on the cluster's port, also in large packets, or stop pen on one of them"
 	}
 	switch {
 	case !self.FallbackEnabled && slices.ContainsFunc(s.Members, func(m cluster.MemberStatus) bool { return m.Role == cluster.RoleLearner }):

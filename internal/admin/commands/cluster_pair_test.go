@@ -41,3 +41,15 @@ func TestDrainedSurvivorWithoutSettingsIsAdvisedToTakeOver(t *testing.T) {
 		t.Errorf("got %q, want the takeover: undrain is refused without the settings", got)
 	}
 }
+
+// `cluster takeover` is refused while the other node is heard, even if only its UDP packets arrive.
+func TestTakeoverIsAdvisedOnlyBesideASilentNode(t *testing.T) {
+	for _, heard := range []bool{false, true} {
+		s := &clusterStatus{Address: &vipStatus{}, hearsPeer: heard}
+		s.NodeStatus = cluster.NodeStatus{Voters: 2, LiveVoters: 1, Members: []cluster.MemberStatus{{Self: true, Alive: true}}}
+		got := s.idleSurvivor().line
+		if strings.Contains(got, "takeover") == heard || strings.Contains(got, "let TCP pass") != heard {
+			t.Errorf("the other node is heard: %t; got %q", heard, got)
+		}
+	}
+}

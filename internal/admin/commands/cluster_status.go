@@ -48,6 +48,7 @@ type clusterStatus struct {
 
 	unmet     error  // a fault of this node, which its row hides while it lacks the settings
 	onePasses bool   // `track_expect one`
+	hearsPeer bool   // see cluster.PeerEvidence.IsHeard
 	impaired  string // see holder.Readiness
 	keyFile   string // of `cluster_key`
 	unit      string // of systemd
@@ -88,6 +89,7 @@ func (h *Handler) clusterStatus() *clusterStatus {
 		KnowsSettings: self.Role.KnowsSettings(),
 		Fallback:      self.Fallback,
 		Anycast:       self.Anycast,
+		hearsPeer:     self.HearsPeer,
 	}
 	s.anycast, s.unmet, s.impaired = len(h.Local().Anycast) > 0, self.Readiness.UnmetByFault(), self.Impaired.Text
 	if self.VIP {

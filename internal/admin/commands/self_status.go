@@ -15,6 +15,7 @@ type SelfStatus struct {
 	Status       cluster.HolderStatus  // as published to the other nodes
 	Lease        cluster.Lease         // of the cluster
 	Fallback     *FallbackStatus       // nil: fallback is not configured
+	HearsPeer    bool                  // see cluster.PeerEvidence.IsHeard
 	Anycast      *holder.AnycastStatus // nil: there are no anycast addresses
 	KeepReason   string                // why this node keeps the address although it does not reach everything
 	UpgradeWaits string                // what an upgrade waits for; empty: none was requested

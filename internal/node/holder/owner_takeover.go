@@ -53,6 +53,10 @@ func (o *Owner) awaitAddresses(ctx context.Context, undrain func(context.Context
 	if late == nil {
 		return err
 	}
+	// Name a running peer first, since removing any other obstacle would not help.
+	if seen := o.fallback.pair.PeerEvidence(); seen.IsHeard(o.fallback.pair.Timeout(false)) {
+		return errors.New("the other node is heard by " + seen.Path)
+	}
 	if why := o.readiness().Fitness().Text; why != "" {
 		return errors.New(why)
 	}

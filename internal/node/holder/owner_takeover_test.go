@@ -99,6 +99,13 @@ func TestResultsOfAnOrderedTakeover(t *testing.T) {
 			v.s.setDrained(true)
 			failCheck(v)
 		}, wantErr: "check down"},
+		{name: "the other node is heard, and a check fails", prepare: func(v *survivor) {
+			v.p.change(func() {
+				v.p.seen.Path = "gossip"
+				v.p.seen.Silence = 0
+			})
+			failCheck(v)
+		}, wantErr: "the other node is heard by gossip"},
 		{name: "there is no pair", prepare: func(v *survivor) {
 			v.p.change(func() { v.p.seen.Pair = false })
 		}, wantErr: "these are not two voters"},
