@@ -30,7 +30,7 @@ func (s *Statement) Judge(before *state.View, c state.Command, local *Local) Rep
 	found = append(found, s.sideEffects(last, now)...)
 	if s.opensList(before, after) {
 		what := fmt.Sprintf("after this command, access list %v would admit every client that no entry matches: "+
-			"to refuse them, run `acl %[1]v deny all` first and remove single entries; to admit them, edit the file", s.List())
+			"first end it with `acl %[1]v deny all` or `acl %[1]v permit all`, and then remove the entry", s.List())
 		found = append(found, now.finding(true, Pos{}, what))
 	}
 	if (s.isClassic() && len(after.Services) == 1) || s.isEmergency() {

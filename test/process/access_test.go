@@ -58,7 +58,8 @@ func TestMaintenanceAndBansOutlastReloadAndRestart(t *testing.T) {
 	} {
 		contains(t, command, d.ask(command), want)
 	}
-	d.wantReply("unban 192.0.2.7", "warning: 192.0.2.7 is still banned as part of 192.0.2.0/24\n")
+	out, _ := d.penctl("unban 192.0.2.7")
+	contains(t, "unban", out, "warning: 192.0.2.7 is still banned as part of 192.0.2.0/24\n")
 }
 
 func TestEditsOfAnAccessList(t *testing.T) {
@@ -70,12 +71,18 @@ func TestEditsOfAnAccessList(t *testing.T) {
 		{"client_acl bad", "bad\n"},
 		{"acl bad permit 10.0.0.9", "warning: access list bad now denies everybody\n"},
 		{"acl bad remove deny 10.0.0.9", "error: access list bad has no entry \"deny 10.0.0.9\"; see penctl acl bad\n"},
-		{"acl bad remove 10.0.0.9", "warning: access list bad now permits every client that no entry matches, because its last entry denies\n"},
+		{"acl bad remove 10.0.0.9", "error: after this command, access list bad would admit every client that no entry matches: " +
+			"first end it with `acl bad deny all` or `acl bad permit all`, and then remove the entry\n"},
+		{"acl bad permit all", ""},
+		{"acl bad remove 10.0.0.9", ""},
+		{"acl bad remove all", ""},
 		{"acl bad remove deny 10.0.0.0 255.0.0.0", ""},
 		{"acl bad", "acl bad deny 255.255.255.255 255.255.255.255\n"},
-		{"acl bad permit ::1", ""},
-		{"acl bad deny ::2", ""},
-		{"acl bad remove ::2", "warning: access list bad now denies every client that no entry matches, because its last entry permits\n"},
+		{"client_acl 3", "3\n"},
+		{"acl 3 permit 10.0.0.1", ""},
+		{"acl 3 deny ::2", "warning: access list 3 now permits every client that no entry matches, because its last entry denies; " +
+			"to undo that, run penctl acl 3 remove deny ::2\n"},
+		{"acl 3 remove ::2", "warning: access list 3 now denies every client that no entry matches, because its last entry permits\n"},
 		{"acl 1 permit 2001:db8::/32", ""},
 		{"acl 1 remove 2001:db8::/32", "warning: access list 1 now denies everybody\n"},
 		{"acl 2 deny 0.0.0.0/0", "warning: access list 2 now denies every IPv4 client\n"},
@@ -83,9 +90,12 @@ func TestEditsOfAnAccessList(t *testing.T) {
 		{"client_acl 2", "2\nwarning: access list 2 now denies everybody\n"},
 		{"client_acl", "2\n"},
 	} {
-		d.wantReply(step[0], step[1])
+		if got, _ := d.penctl(step[0]); got != step[1] {
+			t.Errorf("%s: got %q, want %q", step[0], got, step[1])
+		}
 	}
-	contains(t, "include", d.ask("include "+rig.WriteFile(t, d.dir, "more", "client_acl 1\n")), "access list 1 now denies everybody")
+	out, _ := d.penctl("include " + rig.WriteFile(t, d.dir, "more", "client_acl 1\n"))
+	contains(t, "include", out, "access list 1 now denies everybody")
 }
 
 func TestHealthyServersThatTakeNobodyDoNotCountAsServing(t *testing.T) {
