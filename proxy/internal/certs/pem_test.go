@@ -206,3 +206,13 @@ func TestEachBadNameHasItsOwnPace(t *testing.T) {
 		t.Errorf("%d names are remembered", len(s.badCertLog))
 	}
 }
+
+func TestAKeyInTheCertificatesFileWinsAlsoInUTF16(t *testing.T) {
+	s := newServer(t)
+	certtest.WriteFile(t, s.dir, "site.key", s.root.Issue("other").KeyPEM())
+	own := s.root.Issue("localhost")
+	s.text(state.OptTLSCertificate, certtest.WriteFile(t, s.dir, "site.pem", inUTF16(own.Both())))
+	if got := s.connect(s.client()).ConnectionState().PeerCertificates[0]; !got.Equal(own.X509) {
+		t.Errorf("got the certificate for %s, want that of site.pem", got.Subject)
+	}
+}

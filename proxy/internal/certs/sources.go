@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"pen/internal/base/plaintext"
 	"pen/proxy/internal/files"
 	"pen/state"
 )
@@ -260,7 +261,7 @@ func missingCertReason(text []byte) error {
 	return errNoCertificates
 }
 
-func hasKey(b []byte) bool { return bytes.Contains(b, []byte("PRIVATE KEY-----")) }
+func hasKey(b []byte) bool { return strings.Contains(plaintext.Of(b), "PRIVATE KEY-----") }
 
 func countPEM(b []byte, kind string) int { return bytes.Count(b, []byte("-----BEGIN "+kind+"-----")) }
 
