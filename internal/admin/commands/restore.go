@@ -13,6 +13,7 @@ import (
 	"pen/internal/base/textfmt"
 	"pen/internal/base/wait"
 	"pen/internal/config"
+	"pen/internal/node/reload"
 	"pen/state"
 )
 
@@ -57,7 +58,11 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	h.CatchUp(ctx) // a change that the view lacks would not be undone
 	have, skipsClients := h.State.View(), head.Clients && r.force
 	head.Clients = head.Clients && !skipsClients
-	ops := append(settingsToRestore(have, v), state.MissingBans(have, v, state.At(time.Now()))...)
+	ops, err := settingsToRestore(have, v)
+	if err != nil {
+		return "", err
+	}
+	ops = append(ops, state.MissingBans(have, v, state.At(time.Now()))...)
 	changes, clients, left := len(ops), 0, 0
 	certificates, undecryptable := h.Certificates.Restore(have, v)
 	stored, err := h.restoreRevision(ctx, r, have, v)
@@ -111,12 +116,17 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	return text, nil
 }
 
-// settingsToRestore returns the operations that give the state have the settings of a backup. A backup from
-// below state.ConnectLevel keeps its tunnels, as it would at the rise of the level.
-func settingsToRestore(have, backup *state.View) []state.Op {
-	ops := state.Diff(have, backup)
+// settingsToRestore returns the operations that give the state have the settings of a backup. Servers that
+// are taken out stay out. A backup from below state.ConnectLevel keeps its tunnels, as it would at the rise
+// of the level.
+func settingsToRestore(have, backup *state.View) ([]state.Op, error) {
+	want, err := reload.KeepTakenOut(backup, have)
+	if err != nil {
+		return nil, err
+	}
+	ops := state.Diff(have, want)
 	if have.Level() < state.ConnectLevel {
-		return ops
+		return ops, nil
 	}
 	for _, op := range backup.KeepTunnels() {
 		keep := op.(state.Set)
@@ -128,7 +138,7 @@ func settingsToRestore(have, backup *state.View) []state.Op {
 			ops = append(ops, keep)
 		}
 	}
-	return ops
+	return ops, nil
 }
 
 // clientBytes is the largest encoded size of a known client in a command.
