@@ -12,7 +12,6 @@ import (
 
 func TestNoticesAboutLinesWithoutEffect(t *testing.T) {
 	inWorld(t, single, false, func(w *world) {
-		const twoLists = "acl office permit 10.9.0.0/16 / acl bad deny 10.6.0.0/16 / client_acl office / client_acl bad"
 		d := w.nodes[0].daemon
 		ctx, list := notice.Collect(w.t.Context())
 		want := func(err error, text string, standing bool) {
@@ -33,20 +32,6 @@ func TestNoticesAboutLinesWithoutEffect(t *testing.T) {
 		want(err, "has no effect without listen or a route", false)
 		_, err = d.Reload(ctx, "test", false)
 		want(err, "has no effect without listen or a route", true)
-
-		w.writeFile()
-		w.works("reload")
-		w.writeFile(twoLists, "timeout 7")
-		statements, err := config.ParseFile(w.file(0))
-		if err != nil {
-			w.t.Fatal(err)
-		}
-		plan, err := d.file.planner(nil).Plan(ctx, statements)
-		if err != nil {
-			w.t.Fatal(err)
-		}
-		_, err = d.Revert(ctx, "test", plan.View, false, false)
-		want(err, "client_acl is set twice", false)
 	})
 }
 

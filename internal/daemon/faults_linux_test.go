@@ -56,8 +56,11 @@ func (w *world) tryFaultyFile() {
 	w.replies("timeout", "3")
 	w.wantProblems("misplaced unmerged")
 
-	// A revert is, and so leaves a site like one that an earlier release has stored.
-	w.works("revert")
+	w.works("blacklist 9")
+	w.replies(map[situation]string{single: "revert", quorum: "revert $SELF"}[w.situation], "- blacklist 9", "warning: the file has errors")
+	w.replies("timeout", "3")
+
+	w.mergeUnjudged()
 	w.replies("timeout", "7")
 	w.wantProblems("misplaced")
 	w.restart(0)
@@ -71,6 +74,18 @@ func (w *world) tryFaultyFile() {
 	w.works("reload")
 	w.replies("timeout", "8")
 	w.wantProblems("")
+}
+
+// mergeUnjudged merges the file of the last start as a release does that accepts its faults.
+func (w *world) mergeUnjudged() {
+	d := w.nodes[0].daemon
+	ops, err := d.file.now().Merge(d.file.own.Load().plan)
+	if err == nil {
+		err = d.changeState(w.t.Context(), "test", ops, false)
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
 }
 
 // storeUnjudged adds a revision as a release does that accepts its faults.

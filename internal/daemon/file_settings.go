@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pen/internal/admin/commands"
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/internal/node/reload"
 	"pen/internal/node/revision"
@@ -152,27 +153,29 @@ func digest(v *state.View, m *config.Local) uint64 {
 }
 
 // FileSettings reads this node's file and returns the settings that a start with it would have, as
-// an encoded state command. The current revision takes the place of the file.
+// an encoded state command. The current revision takes the place of the file, and so does the text that
+// was last merged if the file is an edit with faults.
 func (d *daemon) FileSettings(ctx context.Context, r config.Resolver) ([]byte, error) {
-	if v := d.state.View(); usesRevisions(d.local.Load(), v) {
-		return v.Seed, nil
+	now := d.file.now()
+	if usesRevisions(d.local.Load(), now.View) {
+		return now.View.Seed, nil
 	}
-	plan, _, err := d.planOwnFile(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	seed, err := d.file.now().SeedFor(plan)
-	return seed.Seed, err
-}
-
-// planOwnFile reads this node's file, and plans it with the command line as a start would.
-func (d *daemon) planOwnFile(ctx context.Context, r config.Resolver) (_ *config.Plan, statements []config.Statement, err error) {
+	var statements []config.Statement
 	if file := d.local.Load().File; file != "" {
+		var err error
 		if statements, err = config.ParseFile(file); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	statements = d.file.line.With(statements)
 	plan, err := d.file.planner(r).Plan(ctx, statements)
-	return plan, statements, err
+	if err != nil {
+		return nil, err
+	}
+	if err := examineText(plan, statements).withheldEdit(now); err != nil {
+		notice.Warn(ctx, "the file has errors, so its last accepted version counts: %v", err)
+		return now.View.Seed, nil
+	}
+	seed, err := now.SeedFor(plan)
+	return seed.Seed, err
 }

@@ -33,13 +33,6 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check,
 		return nil, err
 	}
 	changes := config.Differences(now, kept)
-	own := d.file.own.Load()
-	if len(changes) > 0 && now.Revision().Number == 0 { // the file may be one that a reload has refused
-		if plan, statements, err := d.planOwnFile(ctx, noLookup); err == nil {
-			own = examineOwnText(plan, statements)
-		}
-		tellOfFindings(ctx, own.findings.Strict(), false)
-	}
 	if len(changes) == 0 || check {
 		return changes, nil
 	}
@@ -48,9 +41,5 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check,
 		return nil, err
 	}
 	ops := append([]state.Op{state.IfSeed{Sum: now.SeedSum()}}, state.Merge(now, kept, now)...)
-	if err := d.Change(ctx, by, append(ops, remember), func(*config.Local) {}, forced); err != nil {
-		return changes, err
-	}
-	d.file.own.Store(own)
-	return changes, nil
+	return changes, d.Change(ctx, by, append(ops, remember), func(*config.Local) {}, forced)
 }
