@@ -28,6 +28,7 @@ server 0 address 127.0.0.1 port 9002
 `
 
 // With only named services, a command that the last release accepted still succeeds, with all its JSON keys.
+// A change of access without a service is refused, so it is not among them.
 func TestJSONWithNamedServices(t *testing.T) {
 	released, ours := both(t, jsonKeysWithNamedServices)
 	if released["timeout"] == "" {
@@ -48,7 +49,7 @@ func jsonKeysWithNamedServices(s *side) map[string]string {
 		for _, command := range []string{
 			"timeout", "blacklist", "tracking", "idle_timeout", "conn_max", "clients_max", "client_acl", "idlers", "listen", "source",
 			"health", "queue", "cookie", "mode", "servers", "services", "recent", "counters", "status", "connections",
-			"timeout 9", "idle_timeout 5", "client_acl 0", "stubborn",
+			"timeout 9", "idle_timeout 5", "stubborn",
 		} {
 			status, out, _ := s.run("penctl", strings.Fields("-o json {control} "+prefix+command)...)
 			if status != 0 {
@@ -56,6 +57,7 @@ func jsonKeysWithNamedServices(s *side) map[string]string {
 			}
 			var reply map[string]any
 			must(s.t, json.Unmarshal([]byte(out), &reply))
+			delete(reply, "warning") // it is no part of a reply any more, but one of the notices
 			keys[prefix+command] = strings.Join(slices.Sorted(maps.Keys(reply)), " ")
 		}
 	}

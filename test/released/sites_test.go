@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -182,7 +181,8 @@ func (s siteSample) write(t *testing.T) {
 			rig.WriteFile(t, n.Dir, "pen.cfg", own+"stored_config\n")
 			rig.WriteFile(t, n.Dir, "site.conf", s.text())
 		} else {
-			rig.WriteFile(t, n.Dir, "pen.cfg", own+s.text())
+			// The state has absolute paths. This one is the same on all nodes, and in every lab.
+			rig.WriteFile(t, n.Dir, "pen.cfg", own+strings.ReplaceAll(s.text(), "ca.pem", "/proc/self/cwd/ca.pem"))
 		}
 	}
 	must(t, p.c.Start(p.Nodes...))
@@ -225,6 +225,7 @@ func (s siteSample) write(t *testing.T) {
 func (s siteSample) unpack(t *testing.T) (*place, siteRecord) {
 	t.Helper()
 	p := newPlace(t, s.nodes, rig.Bin(t))
+	p.hasEdition = s.edition != ""
 	return p, unpack[siteRecord](p, s.path())
 }
 
@@ -276,9 +277,7 @@ func TestWrittenFilesLoad(t *testing.T) {
 		must(t, err)
 		for _, n := range p.Nodes {
 			must(t, os.RemoveAll(n.DataDir()))
-			text := nodeDir.ReplaceAllString(string(written), n.Dir)
-			rig.WriteFile(t, n.Dir, "pen.cfg", text)
-			rig.WriteFile(t, n.Dir, "written.cfg", text)
+			rig.WriteFile(t, n.Dir, "pen.cfg", string(written))
 		}
 		must(t, p.c.Start(p.Nodes...))
 		p.awaitHolder()
@@ -291,16 +290,10 @@ func TestWrittenFilesLoad(t *testing.T) {
 	})
 }
 
-// nodeDir matches the directory of a node in any lab.
-var nodeDir = regexp.MustCompile(`\S*/pen-lab-\d+/pen\d`)
-
 // same compares the settings and the listeners' answers with those of 1.9.0.
 func (s siteSample) same(p *place, said siteRecord) {
 	p.t.Helper()
-	now := p.ask(p.Nodes[0], "config")
-	if gone := missing(nodeDir.ReplaceAllString(said.Config, ""), nodeDir.ReplaceAllString(now, "")); len(gone) > 0 {
-		p.t.Errorf("config lacks %q:\n%s", gone, now)
-	}
+	p.hasConfig(said.Config, p.ask(p.Nodes[0], "config"))
 	for request, got := range s.statuses(p) {
 		if want := said.Statuses[request]; got != want {
 			p.t.Errorf("%s: got status %s, want %s", request, got, want)
