@@ -326,7 +326,6 @@ func TestTLSBadFilesChangeNothing(t *testing.T) {
 		{state.OptTLSCAPath, in("none"), "read " + in("none") + ": no such file or directory"},
 		{state.OptTLSCAPath, empty, "read " + empty + ": no file in it has a certificate"},
 		{state.OptTLSSNIPath, in("text"), "ssl_sni_path: read " + in("text") + ": is not a directory"},
-		{state.OptTLSCiphers, "RC4:!aNULL", `ssl_ciphers: ciphers "RC4:!aNULL" leave none for TLS 1.2; there are ECDHE-ECDSA-AES128-GCM-SHA256 `},
 	} {
 		view, err := s.machine.View().Preview(state.Command{Ops: []state.Op{state.Set{Option: c.option, Value: state.Text(c.value)}}})
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/base/ciphers"
 	"pen/internal/base/textfmt"
 	"pen/state"
 )
@@ -157,6 +158,9 @@ func (c *checks) tls(s *state.Service) {
 	if t.Client != state.ClientCertificateOff && t.CAFile+t.CAPath+t.SNIPath == "" && s.Listen.Text != "" && !c.broken {
 		what := "ssl_client_certificate needs the clients' CAs, since the system's admit nobody: name them with ssl_ca_file, or -G"
 		c.findings = append(c.findings, c.fault(c.positions[position{s.Name, "ssl_client_certificate", 0}], inService(s.Name, what)))
+	}
+	if _, err := ciphers.Parse(t.Ciphers); err != nil {
+		c.findings = append(c.findings, c.fault(c.positions[position{s.Name, "ssl_ciphers", 0}], inService(s.Name, "ssl_ciphers: "+err.Error())))
 	}
 	for protocol := range strings.SplitSeq(s.ALPN, ",") {
 		if s.HTTP.Heads && !slices.Contains([]string{"", "h2", "http/1.1", "http/1.0"}, protocol) {

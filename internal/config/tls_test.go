@@ -74,3 +74,10 @@ func TestClientCertificatesNeedACA(t *testing.T) {
 		}
 	}
 }
+
+func TestAListWithoutCiphersIsAFault(t *testing.T) {
+	for list, want := range map[string]int{"ECDHE+RSA+AESGCM": 1, "ECDHE+aRSA+AESGCM": 0} {
+		statements := read(t, "listen 443\nssl_certificate /a.pem\nserver a 10.0.0.1:80\nssl_ciphers "+list+"\n")
+		equal(t, list, len(Checker{}.Examine(plan(t, statements), statements).Strict()), want)
+	}
+}

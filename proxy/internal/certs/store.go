@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/internal/base/ciphers"
 	"pen/proxy/internal/files"
 	"pen/state"
 )
@@ -43,9 +42,6 @@ func New(log *slog.Logger, sv *state.Service, keys *Tickets, previous *Store) (*
 	t := NewRejecting(log, sv, keys)
 	if !sv.TLS.Enabled() {
 		return nil, errors.New("ssl_certificate is not set")
-	}
-	if _, err := ciphers.Parse(sv.TLS.Ciphers); err != nil {
-		return nil, fmt.Errorf("ssl_ciphers: %w", err)
 	}
 	if dir := sv.TLS.SNIPath; dir != "" {
 		if err := isDirectory(t.fsys, dir); err != nil {
