@@ -97,7 +97,8 @@ func followDefaults(before, after *state.View, files, m *Mentioned, l *Local) (o
 		for _, line := range impliedLines {
 			last := line.value(serviceOr(before, s.Name), files, l)
 			set := state.Set{Service: s.Name, Option: line.option, Value: line.value(s, m, l)}
-			follows := m.resets(set) || (s.Get(line.option) == last && !m.states(set))
+			isKept := line.option == state.OptHTTPConnect && s.HTTP.Connect == state.ConnectKept // only a line ends that
+			follows := (m.resets(set) && !isKept) || (s.Get(line.option) == last && !m.states(set))
 			if follows && s.Get(line.option) != set.Value {
 				ops = append(ops, set)
 			}

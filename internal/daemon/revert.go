@@ -28,7 +28,7 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check,
 	if err != nil {
 		return nil, err
 	}
-	kept, err := reload.KeepTakenOut(want, now)
+	kept, err := reload.GoingBack(want, now)
 	if err != nil {
 		return nil, err
 	}

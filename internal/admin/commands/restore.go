@@ -58,14 +58,14 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	h.CatchUp(ctx) // a change that the view lacks would not be undone
 	have, skipsClients := h.State.View(), head.Clients && r.force
 	head.Clients = head.Clients && !skipsClients
-	ops, err := settingsToRestore(have, v)
+	want, err := h.settingsToRestore(have, v)
 	if err != nil {
 		return "", err
 	}
-	ops = append(ops, state.MissingBans(have, v, state.At(time.Now()))...)
+	ops := append(state.Diff(have, want), state.MissingBans(have, v, state.At(time.Now()))...)
 	changes, clients, left := len(ops), 0, 0
 	certificates, undecryptable := h.Certificates.Restore(have, v)
-	stored, err := h.restoreRevision(ctx, r, have, v)
+	stored, err := h.restoreRevision(ctx, r, have, want)
 	if err != nil {
 		return "", err
 	}
@@ -116,29 +116,16 @@ func (h *Handler) restoreFile(ctx context.Context, r request, path string) (stri
 	return text, nil
 }
 
-// settingsToRestore returns the operations that give the state have the settings of a backup. Servers that
-// are taken out stay out. A backup from below state.ConnectLevel keeps its tunnels, as it would at the rise
-// of the level.
-func settingsToRestore(have, backup *state.View) ([]state.Op, error) {
-	want, err := reload.KeepTakenOut(backup, have)
-	if err != nil {
-		return nil, err
-	}
-	ops := state.Diff(have, want)
-	if have.Level() < state.ConnectLevel {
-		return ops, nil
-	}
-	for _, op := range backup.KeepTunnels() {
-		keep := op.(state.Set)
-		ops = slices.DeleteFunc(ops, func(o state.Op) bool {
-			set, ok := o.(state.Set)
-			return ok && set.Service == keep.Service && set.Option == keep.Option
-		})
-		if s := have.Service(keep.Service); s == nil || s.HTTP.Connect != state.ConnectKept {
-			ops = append(ops, keep)
+// settingsToRestore returns the settings that a restore of a backup leads to from have.
+func (h *Handler) settingsToRestore(have, backup *state.View) (*state.View, error) {
+	lines := config.MentionedIn(nil)
+	if h.SharedLines != nil {
+		var err error
+		if lines, err = h.SharedLines(backup); err != nil { // without its text, no value is known to be a default
+			return reload.GoingBack(backup, have)
 		}
 	}
-	return ops, nil
+	return reload.State{View: have}.Restored(backup, lines, h.Local())
 }
 
 // clientBytes is the largest encoded size of a known client in a command.

@@ -113,7 +113,7 @@ func TestGoingBackKeepsServersOut(t *testing.T) {
 	n := started(t, config.Local{DataDir: "data"}, twoServers)
 	earlier := n.machine.View()
 	n.apply(state.SetServer{Index: 1, Fields: state.FieldState | state.FieldWeight, Server: state.Server{State: state.Maint, Weight: 9}})
-	kept, err := KeepTakenOut(earlier, n.machine.View())
+	kept, err := GoingBack(earlier, n.machine.View())
 	n.must(err)
 	if servers := kept.Service("").Servers; servers[0].State != state.Ready || servers[1].State != state.Maint || servers[1].Weight != 0 {
 		t.Errorf("got %+v, want the earlier settings with only the second server in maint", servers)

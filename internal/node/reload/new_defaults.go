@@ -53,6 +53,29 @@ func (f State) Rise(lines *config.Mentioned, l *config.Local) ([]state.Op, error
 	return withSeed(ops, seed, inSeed)
 }
 
+// Restored returns the settings of a backup, upgraded as far as the state is: with the new defaults, and
+// after the rise. Servers that are taken out stay out. lines are those of the backup's text.
+func (f State) Restored(backup *state.View, lines *config.Mentioned, l *config.Local) (*state.View, error) {
+	seed, err := LastFileSettings(f.View)
+	if err != nil {
+		return nil, err
+	}
+	var ops []state.Op
+	switch stored := (State{View: backup}); {
+	case f.View.Level() == state.NewestLevel && backup.Level() < state.NewestLevel:
+		ops, err = stored.Rise(lines, l)
+	case seed.Level() >= ownDefaults.Level:
+		ops, err = stored.NewDefaults(lines, l)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if backup, err = backup.Preview(state.Command{Ops: ops}); err != nil {
+		return nil, err
+	}
+	return GoingBack(backup, f.View)
+}
+
 // withNewDefaults returns NewDefaults, and the state after them.
 func (f State) withNewDefaults(lines *config.Mentioned, l *config.Local) ([]state.Op, State, error) {
 	ops, err := f.NewDefaults(lines, l)

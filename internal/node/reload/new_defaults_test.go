@@ -1,6 +1,7 @@
 package reload
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"testing"
@@ -124,7 +125,12 @@ func TestTheRiseKeepsTunnelsUntilALineDecides(t *testing.T) {
 		n := storedByPreviousRelease(t, text)
 		n.rise(text)
 		n.reload(text + "timeout 9\n")
-		kept := n.machine.View().Service("").HTTP.Connect
+		n.reload(savedHead + text)
+		seed, err := LastFileSettings(n.machine.View())
+		n.must(err)
+		reverted, err := GoingBack(seed, n.machine.View())
+		n.must(err)
+		kept := reverted.Service("").HTTP.Connect
 		n.reload(text + "no http_connect\n")
 		if decided := n.machine.View().Service("").HTTP.Connect; kept != want || decided != state.ConnectOff {
 			t.Errorf("%q: got %d, and %d after a line; want %d and off", text, kept, decided, want)
@@ -147,6 +153,10 @@ func TestNewDefaultsAreNoEdit(t *testing.T) {
 		if same, edited := isEdit(t, n.input(webSite)), isEdit(t, n.input(webSite+"timeout 9")); same || !edited {
 			t.Errorf("%q: got %t for the same text, and %t for an edited one", stored, same, edited)
 		}
+		in := n.input(webSite)
+		if file, err := in.SeedFor(in.Plan); err != nil || !bytes.Equal(file.Seed, in.View.Seed) {
+			t.Errorf("%q: got %v, or a file that differs from the stored settings", stored, err)
+		}
 	}
 }
 
@@ -159,4 +169,25 @@ func TestADeletedLineDoesNotStayInForce(t *testing.T) {
 			t.Errorf("%q leaves %v", line, left)
 		}
 	}
+}
+
+func TestARestoreIsUpgradedAsFarAsTheState(t *testing.T) {
+	n := storedByPreviousRelease(t, webSite+withEdition)
+	backup := n.machine.View()
+	want := func(when, want string) {
+		t.Helper()
+		in := n.input(webSite)
+		v, err := in.Restored(backup, in.Plan.Mentioned, &in.Plan.Local)
+		n.must(err)
+		s := v.Service("")
+		if got := fmt.Sprint(s.Tracking, len(s.Headers), s.HTTP.Connect == state.ConnectKept, s.Servers[0].State); got != want {
+			t.Errorf("%s: got tracking, header rules, tunnels and the server's state %s, want %s", when, got, want)
+		}
+	}
+	want("beside the previous release", "3600 3 false ready")
+	n.reload(webSite)
+	want("with the new defaults", "0 3 false ready")
+	n.rise(webSite)
+	n.apply(state.SetServer{Fields: state.FieldState, Server: state.Server{State: state.Maint}})
+	want("after the rise", "0 0 true maint")
 }

@@ -35,11 +35,17 @@ func (f State) level() state.Level {
 	return f.View.Level()
 }
 
-// SeedFor returns the operation that records a plan as the seed.
+// SeedFor returns the operation that records a plan as the seed. Until the state has the new defaults, they
+// alone make no new seed.
 func (f State) SeedFor(plan *config.Plan) (state.SetSeed, error) {
 	seed, err := LastFileSettings(f.View)
 	if err != nil {
 		return state.SetSeed{}, err
+	}
+	if len(f.View.Seed) > 0 && seed.Level() < ownDefaults.Level {
+		if isEdit, err := f.IsEdit(plan); !isEdit {
+			return state.SetSeed{Seed: f.View.Seed}, err
+		}
 	}
 	want, err := f.wanted(plan, seed)
 	if err != nil {
