@@ -77,6 +77,6 @@ func TestCountries(t *testing.T) {
 	if got := d.ask("no acl home"); !strings.HasPrefix(got, "error: ") || !strings.Contains(got, "client_acl home: there is no access list of that name") {
 		t.Errorf("a list that is used is removed: %q", got)
 	}
-	d.ask("no geoip_db")
-	lets("none is wanted", "")
+	contains(t, "a database that is needed is removed", d.ask("no geoip_db"), "error: ", "match nobody without a database")
+	lets("it stays", "56")
 }

@@ -72,7 +72,10 @@ func TestGRPC(t *testing.T) {
 		t.Run(strings.Join(append(strings.Fields(c.mode), c.clientTLS, c.serverTLS), " "), func(t *testing.T) {
 			d := place(t)
 			cert := rig.WriteFile(t, d.dir, "cert.pem", rig.Certificate(t))
-			conf := c.mode + "\nssl_servers " + c.serverTLS + "\nssl_servers_name localhost\nssl_servers_ca_file cert.pem\n"
+			conf := c.mode + "\nssl_servers " + c.serverTLS + "\n"
+			if c.serverTLS == "verify" {
+				conf += "ssl_servers_name localhost\nssl_servers_ca_file cert.pem\n"
+			}
 			if c.clientTLS == "tls" {
 				conf += "ssl_certificate cert.pem\n"
 			}

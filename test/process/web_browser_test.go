@@ -267,6 +267,7 @@ route shop.test shop
 route blog.test blog
 route old.test closed
 divert method PUT upload
+server web0 {c}
 service shop
 service upload
 service blog
