@@ -199,6 +199,7 @@ type commandRow struct {
 	ask     string // whose reply has want afterwards; empty: that of do
 	want    string
 	check   func(*world) bool // becomes true, instead of ask and want
+	undo    string            // takes back what `revert` leaves
 	forced  bool              // a survivor refuses it without `cluster force`, and a leaderless node always
 	last    bool              // the world is of no use afterwards
 	except  refusals
@@ -249,6 +250,9 @@ func (w *world) tryCommand(row commandRow) {
 	if strings.HasPrefix(reply, control.Refusal) || forced != (row.forced && w.situation == survivor) {
 		w.t.Errorf("%s: got %q, needs force: %t", row.do, reply, forced)
 		return
+	}
+	if row.undo != "" {
+		defer w.works(row.undo)
 	}
 	if row.check != nil {
 		w.await("the effect of "+row.do, func() bool { return row.check(w) })
