@@ -3,6 +3,7 @@ package docs_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"os"
 	"regexp"
@@ -32,9 +33,13 @@ func TestEveryLineOfAnExampleActs(t *testing.T) {
 		for _, text := range sections(read(t, page)) {
 			own, site := examplesByFile(text)
 			for _, example := range slices.DeleteFunc(site, func(e string) bool { return !strings.Contains("\n"+e, "\nlisten ") }) {
-				statements, err := config.ParseReader(page, strings.NewReader(cluster+strings.Join(own, "")+example))
-				if err != nil {
-					t.Fatal(err)
+				var statements []config.Statement
+				for i, part := range slices.Concat([]string{cluster}, own, []string{example}) { // a later one may override
+					more, err := config.ParseReader(fmt.Sprint(page, " ", i), strings.NewReader(part))
+					if err != nil {
+						t.Fatal(err)
+					}
+					statements = append(statements, more...)
 				}
 				plan, err := config.Planner{Resolve: noLookup, AllowUnresolved: true}.Plan(t.Context(), statements)
 				if err != nil {

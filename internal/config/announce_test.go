@@ -17,9 +17,9 @@ const (
 func TestAnnounceAndAnycastAreChecked(t *testing.T) {
 	for _, c := range []struct{ conf, want string }{ // want is empty: no finding
 		{routedVIP + "vip 2001:db8::10/128 dev eth0\n", ""},
-		{routedVIP + "announce arp\n", ""},
+		{routedPeers + "vip 192.0.2.10/32\nannounce arp\n", ""},
 		{anycastConf + "anycast 2001:db8::10/128\n", ""},
-		{anycastConf + twoPeers, ""},
+		{strings.Replace(anycastConf, " 10.0.3.11", "", 1), ""},
 		{routedVIP, "6:1: warning: announce route without `track exec`"},
 		{anycastConf + "track 53 tcp\ntrack link lo\n", "warning: announce route without `track exec`"},
 		{routedVIP + "announce bgp\n", `8:10: error: "bgp" for announce, expected arp, route TABLE or exec FILE`},

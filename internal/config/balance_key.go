@@ -34,7 +34,7 @@ func (c *checks) idleBesideKey(statements []Statement) {
 		line := &statements[i]
 		s := c.View.Service(line.Service)
 		if s != nil && s.HashesKey() && !line.inherited && asksForStickiness(line) {
-			c.warnf(line.subject(), "%s has no effect beside balance %s, which remembers nothing", line.Keyword.Name, balanceOf(&s.Settings))
+			c.idlef(line.subject(), "%s has no effect beside balance %s, which remembers nothing", line.Keyword.Name, balanceOf(&s.Settings))
 		}
 	}
 }

@@ -30,6 +30,8 @@ type Finding struct {
 	// ClosingRoute is the `route` line that would stop the requests which this finding's route leads past a
 	// closed name or path.
 	ClosingRoute string `json:"-"`
+
+	ofServers bool // see checks.mismatchf
 }
 
 // The severities. With an error pen does not start, but see Finding.Strict.
@@ -212,6 +214,7 @@ type Problem struct {
 	Index   int // for a repeatable keyword such as vip; from 0
 	Err     error
 	Warning bool // does not prevent a start
+	Strict  bool // see Finding.Strict
 }
 
 func (p *Problem) severity() string {

@@ -35,7 +35,7 @@ func (c *checks) notClustered() {
 	}
 }
 
-// clusterBasics reports a missing key, peer list or virtual address.
+// clusterBasics reports a missing key or peer list.
 func (c *checks) clusterBasics() {
 	at := position{word: "cluster"}
 	if c.broken {
@@ -46,9 +46,6 @@ func (c *checks) clusterBasics() {
 	}
 	if len(c.Local.Peers) == 0 {
 		c.errorf(at, "cluster %s has no nodes: list them all with `peers ADDR ADDR ADDR`", c.Local.Cluster)
-	}
-	if len(c.Local.Virtual()) == 0 && c.Local.Announce.ByARP() {
-		c.warnf(at, "no virtual address: the nodes share their state, and no address moves between them")
 	}
 }
 
@@ -94,16 +91,10 @@ func (c *checks) peers() {
 	if l.QuorumLoss == "fallback" && n != 2 {
 		c.errorf(position{word: "quorum_loss"}, "quorum_loss fallback is for two peers, but there are %d: the others could form a quorum without this node; use `quorum_loss hold`", n)
 	}
-	switch {
-	case len(l.Anycast) > 0: // a node serves without a quorum
-	case n == 2 && l.Fallback() && !l.Announce.ByARP(): // refused
-	case n == 2 && l.Fallback():
-		c.warnf(at, "two peers: when they lose each other, each decides by what it sees of the network, and if they do not even see each other's ARP, both may hold the addresses; a witness on a third machine makes it certain")
-	case n == 2:
+	if n == 2 && !l.Fallback() && len(l.Anycast) == 0 { // with anycast, a node serves without a quorum
 		c.warnf(at, "two peers and quorum_loss hold: when one of them is dead, the other has no majority and nobody holds an address; add a witness on a third machine")
-	case n%2 == 0:
-		c.warnf(at, "%d peers tolerate no more failures than %d; add or remove one, or add a witness", n, n-1)
 	}
+	c.gateways()
 }
 
 // boundAddrs returns the addresses that a listener binds. A bare port stands for every virtual

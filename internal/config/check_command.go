@@ -17,8 +17,9 @@ func (s *Statement) Judge(before *state.View, c state.Command, local *Local) Rep
 	}
 	last, now := examineState(before, local, nil), examineState(after, local, []Statement{*s})
 	found := slices.DeleteFunc(now.findings.LenientFor(last.findings), func(f Finding) bool {
+		isKnown := slices.ContainsFunc(last.findings, func(known Finding) bool { return known.What == f.What })
 		isAdded := f.Strict && f.Severity == SeverityError
-		return !isAdded && (!f.Idle || !declarations[s.Keyword.Name].guards)
+		return !isAdded && (isKnown || (!f.Idle && !f.ofServers))
 	})
 	if s.prepares(now) {
 		for i := range found {
@@ -33,7 +34,7 @@ func (s *Statement) Judge(before *state.View, c state.Command, local *Local) Rep
 			"first end it with `acl %[1]v deny all` or `acl %[1]v permit all`, and then remove the entry", s.List())
 		found = append(found, now.finding(true, Pos{}, what))
 	}
-	if (s.isClassic() && len(after.Services) == 1) || s.isEmergency() {
+	if (s.isClassic() && (len(after.Services) == 1 || s.Keyword.Name == "timeout")) || s.isEmergency() {
 		return found.Lenient()
 	}
 	return found
@@ -45,12 +46,29 @@ func examineState(v *state.View, local *Local, statements []Statement) *checks {
 	return c
 }
 
+// preparations are the keywords whose only safe place is before the command that makes them act.
+var preparations = []string{
+	// A certificate cannot be loaded without its key.
+	"ssl_key",
+	// A check that lacks these takes all servers out, or admits two primaries.
+	"health_all_down", "health_database", "health_header", "health_host", "health_password_file", "health_port",
+	"health_timeout", "health_user", "single_primary",
+	// The defaults of these may refuse, or break, the clients that the service has.
+	"client_exempt_acl", "client_prefix", "cookie_attributes", "http_connect", "http_forwarded", "http_reuse", "on_down_after",
+	// The first order of a certificate uses these.
+	"acme_dns_delay", "acme_dns_domains",
+	// A service gets its servers before `no route *` gives it clients.
+	"discover", "emergency", "server",
+}
+
 // prepares reports whether a command may come before the one that makes it act. Commands come one at a
-// time, so the safe order protects a service before it gets clients. A certificate cannot be loaded before
-// its key.
+// time, so the safe order sets a service up before it gets clients.
 func (s *Statement) prepares(c *checks) bool {
 	own := setting{serviceOr(c.View, s.Service), s.Keyword.Name, c}
-	return s.Keyword.Name == "ssl_key" || (s.Keyword.PerService && len(own.listeners()) == 0)
+	if s.Keyword.Name == "ssl_servers_ca_file" && own.ServerTLS.Mode != state.ServerTLSOff {
+		return true // between `ssl_servers insecure` and `verify`
+	}
+	return slices.Contains(preparations, s.Keyword.Name) || (s.Keyword.PerService && len(own.listeners()) == 0)
 }
 
 // isEmergency reports whether a command takes a server or its check out, which must always work.

@@ -20,6 +20,8 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 	for _, c := range []struct{ file, command, want string }{
 		{site, "service a timeout 9", ""},
 		{site, "service a ssl_servers_ca_file ca.pem", "error: service a: ssl_servers_ca_file has no effect without ssl_servers"},
+		{site + "ssl_servers insecure", "service a ssl_servers_ca_file ca.pem", "warning: service a: ssl_servers_ca_file has no effect"},
+		{site, "service a ssl_ca_file ca.pem", "error: service a: ssl_ca_file has no effect without ssl_certificate"},
 		{site + "ssl_servers verify", "service a ssl_servers_ca_file ca.pem", ""},
 		{site, "service a ssl_key a.key", "warning: service a: ssl_key has no effect"},
 		{site + "ssl_certificate a.pem; ssl_key a.key", "service a no ssl_certificate", "warning: after this command, service a: ssl_key"},
@@ -30,6 +32,35 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 		{spare, "service b ssl_client_certificate require", "warning: service b: ssl_client_certificate has no effect"},
 		{spare + "ssl_client_certificate require", "service b listen 81", "error: after this command, service b: ssl_client_certificate"},
 		{spare + "client_conn_max 2", "service b listen 81", ""},
+
+		// A setting that cannot act is refused, unless the safe order has it first.
+		{site, "service a health_interval 2", "error: service a: health_interval has no effect without health"},
+		{site + "health tcp", "service a health_interval 2", ""},
+		{site, "service a cookie c", "error: service a: cookie has no effect without http"},
+		{site, "service a on_down reset", "error: service a: on_down reset acts like"},
+		{site, "service a survive", "error: service a: survive has no effect"},
+		{site + "prio", "service a leastconn", "error: service a: leastconn has no effect while prio is on"},
+		{site + "leastconn", "service a prio", "warning: service a: leastconn has no effect while prio is on"},
+		{site + "leastconn", "service a balance prio", ""},
+		{site, "service a balance weight", "error: service a: weight is on and no server has a weight"},
+		{site, "service a health_user lb", "warning: service a: health_user has no effect without health"},
+		{site, "service a health_port 81", "warning: service a: health_port has no effect without health"},
+		{site, "service a queue 5", "warning: service a: queue has no effect"},
+		{spare, "service b cookie_attributes Secure", "warning: service b: cookie_attributes has no effect"},
+		{site + "server b 10.0.0.2:80", "service a server b prio 2", "warning: service a: a server's prio has no effect"},
+		{site + "server b 10.0.0.2:80", "service a server b weight 2", "warning: service a: the servers' weights have no effect"},
+		{"service a; listen 80; http; route * b; service b; server a 10.0.0.2:80", "service a server a 10.0.0.1:80", "warning: service a: server has no effect"},
+
+		// Servers come and go.
+		{site + "server a weight 1; server b 10.0.0.2:80; balance weight", "service a no server a", ""},
+		{site + "server a prio 1", "service a server b 10.0.0.2:80 prio 2", ""},
+		{"service a; listen 80 81; server a 10.0.0.1", "service a server b 10.0.0.2", "warning: service a: without health"},
+
+		// Times.
+		{site, "service a timeout 5000", "error: timeout 5000 would be 1h23m20s: write 5000ms, or 5000s"},
+		{site, "service a timeout 5000ms", ""},
+		{site, "service a timeout 0", "error: service a: timeout 0"},
+		{"listen 81; server a 10.0.0.1:80; " + site, "timeout 5000", "warning: timeout 5000 would be"},
 
 		// Faults that are there refuse nothing else.
 		{faulty, "service a server a state maint", ""},

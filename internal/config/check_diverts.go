@@ -2,6 +2,7 @@ package config
 
 import (
 	"slices"
+	"strings"
 
 	"pen/state"
 )
@@ -20,6 +21,7 @@ func (c *checks) diverts(s *state.Service) {
 		default:
 			c.routeTarget(at, s, to)
 			c.divertCondition(at, d.Condition, s, to)
+			c.divertPhrase(at, d.Condition)
 			c.coveredDivert(at, d, s.Diverts[:i])
 			c.divertedCookie(at, to, s, s.Diverts[:i])
 			c.divertedWithoutPrefix(at, to)
@@ -69,6 +71,15 @@ func (c *checks) divertCondition(at position, condition state.Condition, from, t
 		c.refusef(at, "%s can never match, since a client's %s is dropped: test another header, or write `http_forwarded append` behind a trusted proxy", at.word, name)
 	case hasRequestRule(from, name, state.HeaderSet, state.HeaderAdd):
 		c.refusef(at, "%s: this service sets %s, and divert would see only what the client has sent: test another header", at.word, name)
+	}
+}
+
+// divertPhrase warns of a text that reads like the list of `divert method`. Credentials have two words.
+func (c *checks) divertPhrase(at position, condition state.Condition) {
+	words := strings.Fields(condition.Text)
+	isPunctuated := strings.ContainsAny(condition.Text, ",;:=()")
+	if len(words) > 1 && !isPunctuated && !strings.HasSuffix(strings.ToLower(condition.Header), "authorization") {
+		c.warnf(at, "divert header %s: %q is one phrase, not a list: to match any of these words, write a line for each", condition.Header, condition.Text)
 	}
 }
 

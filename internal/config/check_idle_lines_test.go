@@ -9,7 +9,7 @@ import (
 	"pen/state"
 )
 
-func TestOptionsThatTheEngineIgnoresAreWarnedAbout(t *testing.T) {
+func TestOptionsThatTheEngineIgnoresAreReported(t *testing.T) {
 	const (
 		direct = " has no effect with dsr_if"
 		udp    = " has no effect with protocol udp"
@@ -30,8 +30,9 @@ func TestOptionsThatTheEngineIgnoresAreWarnedAbout(t *testing.T) {
 		statements := read(t, "listen 10.0.0.10:80\nserver 0 address 10.0.0.21 port 80\n"+text+"\n")
 		var got []string
 		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
-			if got = append(got, f.What); f.Severity != SeverityWarning || f.Line < 3 {
-				t.Errorf("%q: got %v, want a warning at the line of its keyword", text, f)
+			got = append(got, f.What)
+			if f.Strict != f.Idle || f.Line < 3 {
+				t.Errorf("%q: got %v, want a fault for each idle line, at its keyword", text, f)
 			}
 		}
 		if !slices.Equal(got, want) {
@@ -98,10 +99,10 @@ func TestLinesThatCannotAct(t *testing.T) {
 	)
 	for _, c := range []struct {
 		text, want string // want begins the only finding
-		guards     bool
+		refused    bool
 	}{
 		{office + "client_acl office; " + site, "2 client_acl has no effect outside a service", true},
-		{"timeout 9; " + site, "1 timeout has no effect outside a service", false},
+		{"timeout 9; " + site, "1 timeout has no effect outside a service", true},
 		{front + "ssl_servers verify; " + shop, "5 service front: ssl_servers has no effect without servers: it belongs in service shop", true},
 		{front + "ssl_servers verify; " + shop + "ssl_servers verify", "", false},
 		{sorry + shop, "4 service plain: ssl_servers has no effect on routed clients: it belongs in service shop, too", true},
@@ -112,13 +113,13 @@ func TestLinesThatCannotAct(t *testing.T) {
 		{sorry + shop + "ssl_servers verify", "", false},
 		{sorry + shop + "ssl_servers off", "", false},
 		{sorry + "server a 10.0.0.2:443; " + shop, "", false},
-		{front + "header request remove A; " + shop + "no header request a", "8 service shop: no header has no effect on the rules of a listening service: it belongs in service front", false},
+		{front + "header request remove A; " + shop + "no header request a", "8 service shop: no header has no effect on the rules of a listening service: it belongs in service front", true},
 		{"defaults; header response add A b; " + front + shop + "no header response A", "", false},
-		{front + "health tcp; " + shop, "5 service front: health has no effect without servers", false},
-		{front + "sticky cookie a; " + shop, "5 service front: sticky has no effect without servers", false},
-		{front + "idle_timeout 9; " + shop, "5 service front: idle_timeout has no effect on routed clients: it belongs in service shop", false},
-		{front + "emergency 10.0.0.9:80; " + shop, "5 service front: emergency has no effect, because route * sends all clients to service shop", false},
-		{front + "server a 10.0.0.2:80; server b 10.0.0.3:80; " + shop, "5 service front: server has no effect, because route *", false},
+		{front + "health tcp; " + shop, "5 service front: health has no effect without servers", true},
+		{front + "sticky cookie a; " + shop, "5 service front: sticky has no effect without servers", true},
+		{front + "idle_timeout 9; " + shop, "5 service front: idle_timeout has no effect on routed clients: it belongs in service shop", true},
+		{front + "emergency 10.0.0.9:80; " + shop, "5 service front: emergency has no effect, because route * sends all clients to service shop", true},
+		{front + "server a 10.0.0.2:80; server b 10.0.0.3:80; " + shop, "5 service front: server has no effect, because route *", true},
 		{office + front + "response_timeout 9; client_acl office; request_rate 1/1; header request remove A; " + shop, "", false},
 		{office + front + shop + "proxy_in office", "8 service shop: proxy_in has no effect without listen: it belongs in service front", true},
 		{office + front + "proxy_in office; " + shop + "proxy_in office", "", false},
@@ -128,11 +129,28 @@ func TestLinesThatCannotAct(t *testing.T) {
 		{site + closed, "6 service closed: respond has no effect without listen or a route", false},
 		{site + "ssl_option no_tlsv1.2", "5 service site: ssl_option has no effect without ssl_certificate", true},
 		{site + "ssl_alpn http/1.1; ssl_servers off; no proxy_in", "", false},
-		{site + "health_rise 3; health_rise 1", "6 service site: health_rise is set twice", false},
-		{site + "route */a gone; service gone; redirect to /; health tcp", "8 service gone: health has no effect without servers", false},
+		{site + "health_rise 3; health_rise 1", "6 service site: health_rise is set twice", true},
+		{site + "route */a gone; service gone; redirect to /; health tcp", "8 service gone: health has no effect without servers", true},
 		{office + "listen /run/a; server a 10.0.0.1:80; client_acl office", "4 client_acl has no effect on a Unix socket", true},
 		{"listen 10.0.0.9:80; dsr_if eth0; server a 10.0.0.1:80; client_rate 1/1", "4 client_rate has no effect with dsr_if", true},
 		{"listen 80; ssl_servers verify", "1 no servers", false}, // commands may add them
+
+		{site + "on_down reset", "5 service site: on_down reset acts like on_down close without health", true},
+		{site + "source 10.0.0.9; transparent", "6 service site: transparent has no effect: source comes first", true},
+		{site + "serve_standby", "5 service site: serve_standby has no effect without a vip", true},
+		{site + "balance weight", "5 service site: weight is on and no server has a weight", true},
+		{site + "timeout 0", "5 service site: timeout 0", true},
+		{site + "server b 10.0.0.2:80 weight 2", "5 service site: the servers' weights have no effect", true},
+		{site + "leastconn; prio", "5 service site: leastconn has no effect while prio is on", true},
+		{"defaults; leastconn; " + site + "prio", "2 service site: leastconn has no effect while prio is on", false},
+		{"defaults; on_down reset; " + site + "health tcp; service b; listen 81; server a 10.0.0.1:81", "", false},
+		{generated + "now; " + site + "health_rise 3", "6 service site: health_rise has no effect without health", false},
+
+		// The next server may be the one that these lines are for.
+		{site + "resolve 9", "5 service site: resolve has no effect", false},
+		{site + "discover_keep 9", "5 service site: discover_keep has no effect", false},
+		{"defaults; queue 5; " + front + shop, "2 defaults: queue has no effect: no server has a max", false},
+		{site + "server a prio 2", "5 service site: a server's prio has no effect", false},
 
 		{"defaults; health tcp; ssl_servers verify; http_reuse; " + front + shop, "", false},
 		{"defaults; keepalive; service a; listen 53; protocol udp; server a 10.0.0.1:53; " + site, "", false},
@@ -140,7 +158,7 @@ func TestLinesThatCannotAct(t *testing.T) {
 		{office + site + "defaults; client_acl office", "7 defaults: client_acl has no effect: no new service follows", true},
 		{site + "route */a closed; " + closed + "; defaults; route */b closed", "9 defaults: route */b has no effect: no new service follows", true},
 		{office + "listen /run/a; server a 10.0.0.1:80 acl office", "3 a server's acl has no effect on a Unix socket", true},
-		{"defaults; timeout 9; defaults; timeout 8; " + site, "2 defaults: timeout has no effect: no new service follows", false},
+		{"defaults; timeout 9; defaults; timeout 8; " + site, "2 defaults: timeout has no effect: no new service follows", true},
 		{generated + "now; " + front + "health tcp; " + shop + "health tcp; service more; listen 81; http; redirect https; health tcp", "", false},
 
 		{front + shop + "http; route */admin closed; " + closed, "8 service shop: route */admin has no effect without listen: it belongs in service front", true},
@@ -166,8 +184,8 @@ func TestLinesThatCannotAct(t *testing.T) {
 		if len(got) > 1 && !strings.Contains(got[1], "closed: respond has no effect") { // which follows from the first
 			t.Errorf("%s: got %q, want one finding", c.text, got)
 		}
-		if report.OK() == c.guards {
-			t.Errorf("%s: got %q, want an error: %t", c.text, got, c.guards)
+		if report.OK() == c.refused {
+			t.Errorf("%s: got %q, want an error: %t", c.text, got, c.refused)
 		}
 	}
 }
@@ -210,5 +228,46 @@ func TestASiteFileNeedsNoLinesOfTheNode(t *testing.T) {
 	}
 	if got := (Checker{}).Check(t.Context(), line); len(got) > 0 {
 		t.Errorf("site.conf: got %v", got)
+	}
+}
+
+func TestTheOutputOfConfigPassesTheCheck(t *testing.T) {
+	p := planOf(t, "defaults; health tcp; health_rise 3; service plain; listen 80; http; redirect https; service site; listen 81; server a 10.0.0.1:80")
+	var text strings.Builder
+	if err := WriteBrief(&text, p.View, p.Local); err != nil {
+		t.Fatal(err)
+	}
+	got, _ := findingsOf(t, Checker{}, text.String())
+	if got != nil || !strings.Contains(text.String(), "\n# no effect: health_rise 3\n") || !strings.Contains(text.String(), "\nhealth_rise 3\n") {
+		t.Errorf("got %q for\n%s\nwant no finding, and health_rise as a comment and as a line", got, &text)
+	}
+}
+
+// A finding of the settings alone is a standing problem.
+func TestServersThatComeAndGoLeaveNoFault(t *testing.T) {
+	const site = "service a; listen 80 81; server a 10.0.0.1; "
+	for _, text := range []string{"server b 10.0.0.2", "server b 10.0.0.2:80 prio 2 weight 2 health_port 9", "balance weight", "queue 5; resolve 9"} {
+		if got := (Checker{}).Examine(planOf(t, site+text), nil).Strict(); len(got) > 0 {
+			t.Errorf("%s: got %v, want no fault", text, got)
+		}
+	}
+}
+
+func TestRoutesOfDefaultsAreNotComparedWithEachOther(t *testing.T) {
+	var text strings.Builder
+	text.WriteString("defaults; http; ")
+	for i := range 3000 {
+		fmt.Fprintf(&text, "route */p%d s%d; ", i, i%2)
+	}
+	for i := range 10 {
+		fmt.Fprintf(&text, "service s%d; listen %d; server a 10.0.0.1:80; ", i, 8000+i)
+	}
+	p := planOf(t, text.String())
+	c := &checks{Plan: p, routesOf: map[string][]parsedRoute{}}
+	from, to := p.View.Service("s9"), p.View.Service("s0")
+	var skip *skippedRoute
+	allocations := testing.AllocsPerRun(1, func() { skip = c.worstSkip(from, c.parsedRoutes(from), to) })
+	if skip != nil || allocations > 100 {
+		t.Errorf("got %v after %.0f allocations, want no skip and no work for each route", skip, allocations)
 	}
 }

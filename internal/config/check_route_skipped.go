@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 
 	"pen/state"
@@ -15,15 +16,11 @@ func (c *checks) skippedRoutes(s *state.Service) {
 	if s.Listen.Text == "" || len(s.Routes) == 0 {
 		return
 	}
-	var ours []parsedRoute
 	for _, to := range c.View.Reachable(s) {
 		if !hasOwnRoutes(to, s) {
 			continue
 		}
-		if ours == nil {
-			ours = parseRoutes(s)
-		}
-		if skip := c.worstSkip(s, ours, to); skip != nil {
+		if skip := c.worstSkip(s, c.parsedRoutes(s), to); skip != nil {
 			c.reportf(skip.guards, position{s.Name, "route " + skip.by.pattern, 0},
 				"route %s skips route %s of service %s, since a client takes only one: add `route %s %v` here, or the same with service %[3]s if that is intended",
 				skip.by.pattern, skip.skipped.pattern, to.Name, skip.lacking, skip.skipped.Route)
@@ -42,11 +39,26 @@ type skippedRoute struct {
 	guards      bool
 }
 
+// parsedRoutes returns the routes of s, which it parses only once.
+func (c *checks) parsedRoutes(s *state.Service) []parsedRoute {
+	if _, known := c.routesOf[s.Name]; !known {
+		c.routesOf[s.Name] = parseRoutes(s)
+	}
+	return c.routesOf[s.Name]
+}
+
+// worstSkip returns a route of `to` that one of ours, the routes of s, skips; nil if there is none. Two routes
+// that both services have, as from `defaults`, are not compared: both choose between them alike.
 func (c *checks) worstSkip(s *state.Service, ours []parsedRoute, to *state.Service) (worst *skippedRoute) {
-	theirs := parseRoutes(to)
+	leaving := slices.DeleteFunc(slices.Clone(c.parsedRoutes(to)), func(r parsedRoute) bool { return r.To == to.Name && !r.Strip })
+	unshared := slices.DeleteFunc(slices.Clone(leaving), func(r parsedRoute) bool { return s.Routes[r.pattern] == r.Route })
 	for _, by := range ours {
 		if by.To != to.Name {
 			continue
+		}
+		theirs := leaving
+		if !by.Strip && to.Routes[by.pattern] == by.Route {
+			theirs = unshared
 		}
 		for i := range theirs {
 			skipped := &theirs[i]
@@ -72,7 +84,7 @@ func (r *parsedRoute) skips(other *parsedRoute, from, to *state.Service) (patter
 	name := other.name
 	theirs, reaches := r.asSent(other.path)
 	switch {
-	case !reaches, other.To == to.Name && !other.Strip:
+	case !reaches:
 		return "", false
 	case state.NameMatches(other.name, r.name):
 		name = r.name

@@ -35,14 +35,14 @@ func TestCheckFindsNothingInWhatIsGood(t *testing.T) {
 func TestCheckFindsWhatIsSetTwice(t *testing.T) {
 	for _, c := range []struct{ conf, want string }{
 		{"server 0 address 10.0.0.2 port 80\n", `pen.conf:3:10: warning: server 0 address is set twice, and "10.0.0.1" of line 2 does not count: another server has another number`},
-		{"server 0 port 81\n", `pen.conf:3:10: warning: server 0 port is set twice, and "80" of line 2 does not count`},
+		{"server 0 port 81\n", `pen.conf:3:10: warning: server 0 port is set twice, and "80" of line 2 does not count: keep one`},
 		{"listen 8081\n", `pen.conf:3:1: warning: listen is set twice, and "listen 8080" of line 1 does not count: for both ports write ` + "`listen 8080 8081`, or give each a `service` of its own"},
 		{"listen 9000-9100\n", `pen.conf:3:1: warning: listen is set twice, and "listen 8080" of line 1 does not count: for both ports write ` + "`listen 8080 9000-9100`, or give each a `service` of its own"},
-		{"listen 8443\nssl_certificate a.pem\n", `pen.conf:3:1: warning: listen is set twice, and "listen 8080" of line 1 does not count: another listener is a service of its own, see ` + "`service`"},
+		{"listen 8443\nssl_certificate a.pem\n", `pen.conf:3:1: error: listen is set twice, and "listen 8080" of line 1 does not count: another listener is a service of its own, see ` + "`service`"},
 		{"listen 127.0.0.1:8081\n", `pen.conf:3:1: warning: listen is set twice, and "listen 8080" of line 1 does not count: another listener is a service of its own, see ` + "`service`"},
-		{"timeout 4\ntimeout 5\n", `pen.conf:4:1: warning: timeout is set twice, and "timeout 4" of line 3 does not count`},
+		{"timeout 4\ntimeout 5\n", `pen.conf:4:1: warning: timeout is set twice, and "timeout 4" of line 3 does not count: keep one`},
 		{"include more.conf\n", `more.conf:1:10: warning: server 0 address is set twice, and "10.0.0.1" of pen.conf:2:10 does not count: another server has another number`},
-		{"server 0 name a max 1\nserver a max 2\n", `pen.conf:4:10: warning: server 0 max is set twice, and "1" of line 3 does not count`},
+		{"server 0 name a max 1\nserver a max 2\n", `pen.conf:4:10: error: server 0 max is set twice, and "1" of line 3 does not count: keep one`},
 		{"server 0 name a\nserver 1 name b address 10.0.0.2 port 80\nserver a max 1\nserver b max 2\n", ""},
 		{"server 0 name a\nno server a\nserver 0 address 10.0.0.2 port 80\n", ""},
 		{"server 0 max 5\nserver 0 weight 3\nserver 0 address 10.0.0.1\n", ""},
@@ -57,7 +57,7 @@ func TestCheckFindsWhatIsSetTwice(t *testing.T) {
 			t.Fatal(err)
 		}
 		report := Checker{Resolve: names}.Check(t.Context(), line)
-		if got := strings.TrimSpace(fmt.Sprintln(report)); got != "["+c.want+"]" || !report.OK() {
+		if got := strings.TrimSpace(fmt.Sprintln(report)); got != "["+c.want+"]" {
 			t.Errorf("%q: got %v\nwant %s", c.conf, got, c.want)
 		}
 	}
@@ -70,9 +70,9 @@ func TestCheckFinds(t *testing.T) {
 		{"listen 8080\n", "pen.conf:1:1: warning: no servers: no client can be served"},
 		{goodConf + "service web\nlisten 127.0.0.1:8080\nserver 0 address 10.0.0.1 port 80\n", "pen.conf:4:1: error: service web: 127.0.0.1:8080 is already used by service default"},
 		{goodConf + "service web\nserver 0 address 10.0.0.1 port 80\n", "pen.conf:4:1: warning: service web: server has no effect without listen or a route to this service"},
-		{goodConf + "weight\n", "pen.conf:3:1: warning: weight is on and no server has a weight: none will be chosen"},
-		{goodConf + "server 0 weight 1\nweight\nprio\n", "pen.conf:4:1: warning: weight has no effect while prio is on"},
-		{goodConf + "hash\nprio\n", "pen.conf:3:1: warning: hash has no effect while weight or prio is on"},
+		{goodConf + "weight\n", "pen.conf:3:1: warning: weight is on and no server has a weight: none will be chosen; give the servers weights, or use another method"},
+		{goodConf + "server 0 weight 1\nweight\nprio\n", "pen.conf:4:1: warning: weight has no effect while prio is on: keep one"},
+		{goodConf + "hash\nprio\n", "pen.conf:3:1: warning: hash has no effect while weight or prio is on: keep one"},
 		{
 			goodConf + "server 1 address 10.0.0.2 port 80\nhash\nservice web\nlisten 81\nhash machine\nserver 0 address 10.0.0.2 port 81\nserver 1 address ::ffff:10.0.0.1 port 81\n",
 			"pen.conf:4:1: warning: a client may get one machine here and another in service web: with `hash machine` in both it gets the same, or with `follow web` here",
@@ -105,7 +105,7 @@ func TestCheckFinds(t *testing.T) {
 		{goodConf + "server 0 acl office\n", "pen.conf:3:1: error: server 0 acl office: there is no access list of that name, and nobody would be let in"},
 		{goodConf + "acl of,fice permit 10.0.0.0/8\n", `pen.conf:3:5: error: "of,fice" for acl, expected a number from 0 to 9, or a name of letters, digits, '-', '_' and '.' that begins with a letter`},
 		{goodConf + "transparent\nsource 10.0.0.9\n", "pen.conf:3:1: warning: transparent has no effect: source comes first, and the servers see 10.0.0.9"},
-		{goodConf + "timeout 0\n", "pen.conf:3:1: warning: timeout 0: no server can accept in time"},
+		{goodConf + "timeout 0\n", "pen.conf:3:1: warning: timeout 0: no server can accept in time; write 1 or more"},
 		{goodConf + "block\n", `pen.conf:3:1: warning: "block" does nothing; remove it`},
 		{goodConf + "server 1 address nosuch port 80\nno resolve\n", "pen.conf:3:1: error: server 1 address nosuch: resolve nosuch: no such host"},
 		{goodConf + "tiemout 3\n", `pen.conf:3:1: error: unknown keyword "tiemout", did you mean "timeout"`},
@@ -146,7 +146,7 @@ func TestCheckReportsEverythingInOneRun(t *testing.T) {
 		`pen.conf:4:9: error: "x" for timeout, expected a number`,
 		`pen.conf:3:1: error: server 0 address nosuch: resolve nosuch: no such host`,
 		`pen.conf:3:1: warning: server 0 has no address`,
-		`pen.conf:5:1: warning: weight is on and no server has a weight: none will be chosen`,
+		`pen.conf:5:1: error: weight is on and no server has a weight: none will be chosen; give the servers weights, or use another method`,
 	})
 }
 

@@ -367,7 +367,6 @@ func TestCheckOfAGoodCluster(t *testing.T) {
 func TestCheckFindsInACluster(t *testing.T) {
 	for _, c := range []struct{ conf, want string }{
 		{"cluster shop\ncluster_key k\nvip 10.0.0.10/24\n", "pen.conf:1:1: error: cluster shop has no nodes: list them all with `peers ADDR ADDR ADDR`"},
-		{"cluster shop\ncluster_key k\npeers 10.0.0.1 10.0.0.2 10.0.0.3\n", "pen.conf:1:1: warning: no virtual address: the nodes share their state, and no address moves between them"},
 		{"vip 10.0.0.10/24\n", "pen.conf:1:1: error: vip: only in a cluster: name it with `cluster NAME`"},
 		{"preempt never\n", "pen.conf:1:1: error: preempt: only in a cluster: name it with `cluster NAME`"},
 		{"timing lan\n", "pen.conf:1:1: error: timing: only in a cluster: name it with `cluster NAME`"},
@@ -377,10 +376,8 @@ func TestCheckFindsInACluster(t *testing.T) {
 		{shop + "vip 10.0.0.10/16\n", "pen.conf:5:1: error: vip 10.0.0.10 is given twice"},
 		{shop + "peers 10.0.0.1:witness 10.0.0.2:witness 10.0.0.3:witness\n", "pen.conf:5:1: error: all peers are witnesses: nobody can hold an address"},
 		{shop + "peers 10.0.0.1\n", "pen.conf:5:1: warning: one peer: no other node can take over"},
-		{shop + "peers 10.0.0.1 10.0.0.2\n", "pen.conf:5:1: warning: two peers: when they lose each other, each decides by what it sees of the network, and if they do not even see each other's ARP, both may hold the addresses; a witness on a third machine makes it certain"},
 		{shop + "peers 10.0.0.1 10.0.0.2\nquorum_loss hold\n", "pen.conf:5:1: warning: two peers and quorum_loss hold: when one of them is dead, the other has no majority and nobody holds an address; add a witness on a third machine"},
 		{shop + "quorum_loss fallback\n", "pen.conf:5:1: error: quorum_loss fallback is for two peers, but there are 3: the others could form a quorum without this node; use `quorum_loss hold`"},
-		{shop + "peers 10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4\n", "pen.conf:5:1: warning: 4 peers tolerate no more failures than 3; add or remove one, or add a witness"},
 		{shop + "peers 10.0.0.1 10.0.0.2:witness 10.0.0.3:witness\n", "pen.conf:5:1: warning: only 10.0.0.1 can hold an address, the other peers are witnesses"},
 		{shop + strings.Repeat("vip 10.0.0.10/24\n", MaxVIPs), "pen.conf:68:1: error: more than 64 virtual addresses"},
 		{shop + "listen 10.0.0.11:80\n", "pen.conf:5:1: warning: 10.0.0.11:80 is not a virtual address: it does not move to another node"},
@@ -394,7 +391,7 @@ func TestCheckFindsInACluster(t *testing.T) {
 		{shop + "listen *:80\nserver 1 address 10.0.0.10 port 80\n", "pen.conf:6:1: error: server 1 is pen's own listener *:80"},
 		{shop + "listen *:80\nserver 1 address 10.0.0.12 port 80\n", "pen.conf:6:1: error: server 1 is pen's own listener *:80"},
 		{goodShop + "service web\nlisten 10.0.0.10:80\n", "pen.conf:8:1: error: service web: 10.0.0.10:80 is already used by service default"},
-		{goodShop + "hash\nprio\n", "pen.conf:7:1: warning: hash has no effect while weight or prio is on"},
+		{goodShop + "hash\nprio\n", "pen.conf:7:1: error: hash has no effect while weight or prio is on: keep one"},
 		{goodShop + "peers 10.0.0.1 10.0.0.1\n", "pen.conf:7:16: error: peers: 10.0.0.1:7950 is given twice"},
 	} {
 		r := checked(t, c.conf)

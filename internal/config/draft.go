@@ -28,9 +28,9 @@ type draftLine struct {
 }
 
 // Add adds a line to a service, or a global line if service is empty. The line is parsed as in a
-// file; an invalid one returns an error and is not added.
+// file; an invalid one returns an error and is not added. A bare time is in seconds.
 func (d *Draft) Add(service string, words ...string) error {
-	text := strings.Join(words, " ")
+	text := withUnit(strings.Join(words, " "))
 	for _, w := range words {
 		if err := checkText("", w); err != nil || w == "" {
 			return &Error{What: "an empty argument or one with spaces in " + text, Err: err}

@@ -1,10 +1,59 @@
 package config
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
 )
+
+// unitNeededFrom has, for the times that other programs count in milliseconds, the lowest bare number that
+// is more likely meant so than in seconds.
+var unitNeededFrom = map[string]int{
+	"timeout":              100,
+	"health_interval":      100,
+	"health_fast_interval": 100,
+	"health_timeout":       100,
+	"track_interval":       100,
+	"track_fast_interval":  100,
+	"track_timeout":        100,
+	"response_timeout":     1000,
+}
+
+// lacksUnit reports whether the value of a keyword is a bare number that needs its unit.
+func lacksUnit(keyword, value string) bool {
+	lowest, isTime := unitNeededFrom[keyword]
+	if !isTime {
+		return false
+	}
+	n, err := strconv.ParseFloat(value, 64)
+	return err == nil && n >= float64(lowest)
+}
+
+// withUnit returns a line in seconds with its unit, if it needs one.
+func withUnit(line string) string {
+	if keyword, value, _ := strings.Cut(line, " "); lacksUnit(keyword, value) {
+		return line + "s"
+	}
+	return line
+}
+
+// bareTimes refuses the times that need a unit. A classic option has none, and `write` means seconds.
+func (c *checks) bareTimes(statements []Statement) {
+	reported := map[Pos]bool{} // a line of `defaults` has a copy in each service
+	for i := range statements {
+		s := &statements[i]
+		if len(s.Args) != 1 || s.generated || s.quiet || reported[s.Pos] || !lacksUnit(s.Keyword.Name, s.Args[0].Text) {
+			continue
+		}
+		words := fileWords(s.Text) // Args has the time in seconds, however it was written
+		if value := words[len(words)-1].text; lacksUnit(s.Keyword.Name, value) {
+			reported[s.Pos] = true
+			what := fmt.Sprintf("%s %s would be %v: write %[2]sms, or %[2]ss", s.Keyword.Name, value, durationWithUnit(value+"s"))
+			c.findings = append(c.findings, c.finding(true, s.Pos, what))
+		}
+	}
+}
 
 // convertUnit replaces a time that is written with a unit, such as 5m, by the plain number that the
 // argument takes. It reports whether v may be parsed further.

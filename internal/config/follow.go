@@ -19,17 +19,17 @@ func (c *checks) follow(s *state.Service) {
 		c.errorf(at, "follow %s: unknown service", s.Follow)
 	case s.HashesKey(): // see idleBesideKey
 	case other.HashesKey():
-		c.warnf(at, "follow %s has no effect: that service hashes a key, and remembers no clients", s.Follow)
+		c.idlef(at, "follow %s has no effect: that service hashes a key, and remembers no clients", s.Follow)
 	case !s.RemembersClients():
-		c.warnf(at, "follow has no effect with roundrobin, which chooses for each connection")
+		c.idlef(at, "follow has no effect with roundrobin, which chooses for each connection")
 	case !other.RemembersClients():
 		c.warnf(at, "follow %s: with roundrobin that service gives its clients another server each time", s.Follow)
 	case other.HTTP.Cookie != "" && !shareCookie(s, other):
 		c.warnf(at, "follow %s: that service goes by its cookie, not by address, so a client may get another machine here: use `sticky address` there", s.Follow)
 	case Direct(other):
-		c.warnf(at, "follow %s has no effect: with dsr_if that service remembers no clients", s.Follow)
+		c.idlef(at, "follow %s has no effect: with dsr_if that service remembers no clients", s.Follow)
 	case !sharesMachine(s, other):
-		c.warnf(at, "follow %s has no effect: no server of that service has an address that is also here", s.Follow)
+		c.mismatchf(false, at, "follow %s has no effect: no server of that service has an address that is also here", s.Follow)
 	}
 }
 

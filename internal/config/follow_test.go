@@ -23,7 +23,7 @@ func TestFollowIsReadAndWritten(t *testing.T) {
 		"follow default":             "",
 		"follow tls":                 "8:1 error: service tls: follow tls: a service cannot follow itself",
 		"follow web":                 "8:1 error: service tls: follow web: unknown service",
-		"follow default\nroundrobin": "8:1 warning: service tls: follow has no effect with roundrobin, which chooses for each connection",
+		"follow default\nroundrobin": "8:1 error: service tls: follow has no effect with roundrobin, which chooses for each connection",
 		"follow other\nservice other\nlisten 90\nserver 0 address 10.0.0.9 port 1": "8:1 warning: service tls: follow other has no effect: no server of that service has an address that is also here",
 	} {
 		statements := read(t, "# a\n# b\n"+web+line+"\n")

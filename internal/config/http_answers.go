@@ -78,5 +78,17 @@ func (c *checks) answers(s *state.Service) {
 	} else if s.HTTP.RedirectTo.URL != "" && s.HasServers() {
 		c.warnf(position{s.Name, "redirect", 0}, "redirect to answers every request, so the servers get none: "+
 			"to redirect only some names or paths, route them to a service that has this line")
+	} else if c.redirectsAll(s) && s.HasServers() {
+		c.warnf(position{s.Name, "redirect", 0}, "redirect https answers every request here, so the servers get none: "+
+			"move them to the service that has the certificate")
 	}
+}
+
+// redirectsAll reports whether s redirects to HTTPS, and no request can reach it that way. A proxy in front
+// may have ended TLS.
+func (c *checks) redirectsAll(s *state.Service) bool {
+	maySeeHTTPS := func(l *state.Service) bool {
+		return l.TLS.Enabled() || !l.ProxyIn.None() || l.HTTP.ClientFrom.Header != ""
+	}
+	return s.HTTP.RedirectPort != 0 && !(&setting{s, "redirect", c}).someListener(maySeeHTTPS)
 }

@@ -93,10 +93,10 @@ func TestCheckOfRules(t *testing.T) {
 		"route * gone\nservice gone\nredirect to /\n":                            "4 error: service gone: redirect needs http",
 		"http\nrespond 200\nredirect to /\n":                                     "3 error: respond and redirect to both",
 		"header request remove A\n" + server:                                     "2 error: header needs http",
-		"cookie a\n" + server:                                                    "2 warning: cookie has no effect without http",
+		"cookie a\n" + server:                                                    "2 error: cookie has no effect without http",
 		"http\nheader response set A \"max-age=1\"\n" + server:                   "3 warning: header A: the quotes are sent",
 		"http\ncookie a\nroute */a shop\n" + server + shopService + "cookie a\n": "8 warning: service shop: service default also sets the cookie a",
-		"http\ncookie_attributes Secure\n" + server:                              "3 warning: cookie_attributes has no effect without cookie",
+		"http\ncookie_attributes Secure\n" + server:                              "3 error: cookie_attributes has no effect without cookie",
 		"http\ncookie a\nroute */a shop\n" + server + shopService + "cookie a\ncookie_attributes Path=/a\n": "",
 		"http\ncookie a\nroute a.test shop\n" + server + shopService + "cookie a\n":                         "",
 	} {

@@ -10,9 +10,9 @@ func TestCheckOfHTTP(t *testing.T) {
 	for text, want := range map[string]string{
 		"http":                         "",
 		"http\nhttp_forwarded append":  "",
-		"http\nprotocol udp":           "warning: http has no effect with protocol udp",
-		"http_forwarded keep":          "warning: http_forwarded has no effect without http",
-		"no http\nhttp_forwarded keep": "warning: http_forwarded has no effect without http",
+		"http\nprotocol udp":           "error: http has no effect with protocol udp",
+		"http_forwarded keep":          "error: http_forwarded has no effect without http",
+		"no http\nhttp_forwarded keep": "error: http_forwarded has no effect without http",
 		"http\nhttp_forwarded trusted": "",
 		"http_forwarded remove":        "",
 	} {

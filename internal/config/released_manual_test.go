@@ -48,18 +48,40 @@ func TestExamplesOfTheReleasedManualKeepTheirMeaning(t *testing.T) {
 	}
 	for _, f := range manual.Files {
 		example, want, _ := strings.Cut(string(f.Data), outcomeMark)
-		got := outcomeOf(t, dir, example)
-		if slices.Contains(idleExamples, f.Name) {
-			want = "refused\n"
-		}
+		got := outcomeOf(t, dir, example, isPart(f.Name))
 		equal(t, f.Name, withoutChangedDefaults(got), withoutChangedDefaults(want))
 	}
 }
 
-// idleExamples are parts of a file that were recorded without a line that they need.
-var idleExamples = []string{
-	"internal/config/notes/access.md 7", "internal/config/notes/tls.md 5", "internal/config/notes/tls.md 6", "internal/config/notes/tls.md 7",
-	"internal/config/notes/tls.md 8", "internal/config/notes/tls.md 11", "internal/config/notes/tls.md 13", "internal/config/notes/tls.md 14",
+// partialExamples are parts of a file, by page and number, that were recorded without a line that they need, or
+// beside one that they replace. Such a text is refused as a new one, and keeps its meaning as a stored one.
+var partialExamples = map[string]string{
+	"cluster.md":    "2 4",
+	"migration.md":  "2",
+	"monitoring.md": "7",
+	"protecting.md": "3",
+	"recipes.md":    "13",
+
+	"notes/access.md":     "7 9 10",
+	"notes/acme.md":       "10",
+	"notes/addresses.md":  "3",
+	"notes/balancing.md":  "3 10",
+	"notes/cluster.md":    "3",
+	"notes/forwarding.md": "6",
+	"notes/health.md":     "2 3 4 5 6 7 8 9 10 11 12 13 15",
+	"notes/http.md":       "2 3 5",
+	"notes/logs.md":       "3 4",
+	"notes/management.md": "7",
+	"notes/moves.md":      "3",
+	"notes/routes.md":     "7",
+	"notes/services.md":   "2",
+	"notes/tls.md":        "5 6 7 8 11 13 14",
+	"notes/tracking.md":   "2 3 4 5 6 7 8 9 10 11 12 14",
+}
+
+func isPart(name string) bool {
+	page, number, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(name, "docs/"), "internal/config/"), " ")
+	return slices.Contains(strings.Fields(partialExamples[page]), number)
 }
 
 // changedDefaults match the lines of `config` that come and go with the defaults which the changelog lists.
@@ -71,15 +93,19 @@ func withoutChangedDefaults(settings string) string {
 }
 
 // outcomeOf returns the verdict of `pen --check --offline` on a file, and its settings as `config` shows
-// them.
-func outcomeOf(t *testing.T, dir, text string) string {
+// them. A stored text is not refused for strict findings.
+func outcomeOf(t *testing.T, dir, text string, isStored bool) string {
 	t.Helper()
 	file := filepath.Join(dir, "pen.conf")
 	line, err := ParseArgs([]string{"--check", "--offline", "-F", file})
 	if err = errors.Join(err, os.WriteFile(file, []byte(text), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if !(Checker{}).Check(t.Context(), line).OK() {
+	report := Checker{}.Check(t.Context(), line)
+	if isStored {
+		report = report.Lenient()
+	}
+	if !report.OK() {
 		return "refused\n"
 	}
 	statements, err := ParseFile(file)
@@ -95,7 +121,7 @@ func outcomeOf(t *testing.T, dir, text string) string {
 	if err := WriteBrief(&settings, p.View, p.Local); err != nil {
 		t.Fatal(err)
 	}
-	return "accepted\n" + strings.ReplaceAll(settings.String(), dir, "DIR")
+	return "accepted\n" + strings.NewReplacer(dir, "DIR", idlePrefix, "").Replace(settings.String())
 }
 
 func recordManual(t *testing.T, dir, to string) {
@@ -110,10 +136,10 @@ func recordManual(t *testing.T, dir, to string) {
 					continue
 				}
 				seen = append(seen, example)
-				accepted := func(before string) bool { return outcomeOf(t, dir, before+example) != "refused\n" }
+				accepted := func(before string) bool { return outcomeOf(t, dir, before+example, false) != "refused\n" }
 				text := surroundings[max(0, slices.IndexFunc(surroundings, accepted))] + example
 				name := fmt.Sprint(strings.TrimPrefix(page, "../../"), " ", i+1)
-				manual.Files = append(manual.Files, txtar.File{Name: name, Data: []byte(text + outcomeMark + outcomeOf(t, dir, text))})
+				manual.Files = append(manual.Files, txtar.File{Name: name, Data: []byte(text + outcomeMark + outcomeOf(t, dir, text, false))})
 			}
 		}
 	}

@@ -22,7 +22,9 @@ func (c *checks) survive(s *state.Service) {
 		return
 	}
 	if why := SurviveObstacle(s, &c.Local); why != "" {
-		c.warnf(at, "survive has no effect %s", why)
+		if resetsClients(s, &c.Local) {
+			c.warnf(at, "survive only resets the clients of a failed holder %s", why)
+		}
 		return
 	}
 	for _, pattern := range s.Routes.Patterns() {
@@ -54,8 +56,7 @@ func SurviveObstacle(s *state.Service, l *Local) string {
 	case s.Transparent && !s.Source.IsValid():
 		return "with transparent: the servers' connections must come from a virtual address"
 	}
-	if a := s.Listen.Addr.Addr(); s.Listen.Path() != "" ||
-		(a.IsValid() && !s.Listen.Bare() && !a.IsUnspecified() && !slices.Contains(l.Virtual(), a)) {
+	if staysOnNode(s.Listen, l) {
 		return fmt.Sprintf("with listen %s, which is not a virtual address", s.Listen.Text)
 	}
 	return ""
@@ -89,3 +90,23 @@ const SurviveSourceAdvice = "add a vip in the subnet through which the nodes rea
 
 // SurviveDropInAdvice returns the commands that give the systemd unit the capabilities for `survive`.
 func SurviveDropInAdvice(l *Local) string { return DropInAdvice(l, "survive.conf") }
+
+// staysOnNode reports whether a listener has none of the virtual addresses.
+func staysOnNode(listen state.Listen, l *Local) bool {
+	a := listen.Addr.Addr()
+	return listen.Path() != "" || (a.IsValid() && !listen.Bare() && !a.IsUnspecified() && !slices.Contains(l.Virtual(), a))
+}
+
+// resetsClients reports whether `survive` lets the next holder reset the connections of s that do not survive.
+func resetsClients(s *state.Service, l *Local) bool {
+	return l.Clustered() && len(l.VIPs) > 0 && s.Protocol == state.TCP && !Direct(s) && !staysOnNode(s.Listen, l)
+}
+
+// withSomethingToSurvive is the need of `survive`. The check of a site file cannot see the virtual addresses.
+func withSomethingToSurvive(s *setting) string {
+	l := &s.all.Local
+	if why := SurviveObstacle(s.Service, l); why != "" && !resetsClients(s.Service, l) && !IsSiteFile(l.File) {
+		return "has no effect " + why
+	}
+	return ""
+}

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestSurviveWarnsWhereItCannotWork(t *testing.T) {
+func TestSurviveIsReportedWhereItCannotWork(t *testing.T) {
 	const (
 		cluster = "cluster shop\ncluster_key k\npeers 10.0.0.11 10.0.0.12 10.0.0.13\nvip 10.0.0.10/24\nlisten 80\n"
 		none    = "survive has no effect "
@@ -27,16 +27,17 @@ func TestSurviveWarnsWhereItCannotWork(t *testing.T) {
 		}
 		return all
 	}}
+	const resets = "survive only resets the clients of a failed holder "
 	for text, want := range map[string]string{
 		cluster:                  "",
 		cluster + "protocol udp": "",
 		cluster + "proxy_out v2\nsource 10.0.0.10": "",
 		"listen 80":                       none + "without a cluster and a vip",
-		cluster + "http":                  none + "with http: only this node knows the state of the requests",
-		cluster + "ssl_certificate a.pem": none + "with TLS that pen terminates: only this node has its keys",
-		cluster + "ssl_servers insecure":  none + "with ssl_servers: only this node has the keys",
-		cluster + "source 10.0.0.11":      none + "with source 10.0.0.11, which is not a virtual address",
-		cluster + "transparent":           none + "with transparent: the servers' connections must come from a virtual address",
+		cluster + "http":                  resets + "with http: only this node knows the state of the requests",
+		cluster + "ssl_certificate a.pem": resets + "with TLS that pen terminates: only this node has its keys",
+		cluster + "ssl_servers insecure":  resets + "with ssl_servers: only this node has the keys",
+		cluster + "source 10.0.0.11":      resets + "with source 10.0.0.11, which is not a virtual address",
+		cluster + "transparent":           resets + "with transparent: the servers' connections must come from a virtual address",
 		cluster + "listen 10.0.0.11:80":   none + "with listen 10.0.0.11:80, which is not a virtual address",
 		cluster + "dsr_if eth0":           none + "with dsr_if",
 		cluster + "route a.test a\nservice a\ndummy\nservice default":                    none + "on route a.test: service a needs its own survive",
@@ -46,8 +47,8 @@ func TestSurviveWarnsWhereItCannotWork(t *testing.T) {
 		got := slices.DeleteFunc(checker.Examine(plan(t, statements), statements), func(f Finding) bool { return !strings.HasPrefix(f.What, "survive") })
 		switch {
 		case want == "" && len(got) == 0:
-		case len(got) != 1 || got[0].What != want || got[0].Severity != SeverityWarning || got[0].Line != statements[len(statements)-1].Pos.Line:
-			t.Errorf("%q: got %v, want the warning %q at the line of survive", text, got, want)
+		case len(got) != 1 || got[0].What != want || got[0].Strict != strings.HasPrefix(want, none+"with") || got[0].Line != statements[len(statements)-1].Pos.Line:
+			t.Errorf("%q: got %v, want the finding %q at the line of survive", text, got, want)
 		}
 	}
 }

@@ -274,8 +274,8 @@ func (c *checks) tracks() {
 			continue // an interface
 		}
 		c.trackOfOwnPort(at, track, check)
-		if check.ChecksRole() && t.Serve {
-			c.warnf(at, "with track_all_down serve, clients reach a standby while there is no primary")
+		if check.AsksForPrimary() && t.Serve {
+			c.refusef(at, "with track_all_down serve, clients reach a standby while there is no primary: remove that line")
 		}
 	}
 }

@@ -62,9 +62,9 @@ func TestCheckFindsInTracks(t *testing.T) {
 		shop + "track 10.0.0.10:80 tcp\n":                            "5:1: error: track 10.0.0.10:80 tcp asks the virtual address",
 		shop + "track 80 tcp\ntrack 80 tcp\n":                        "6:1: error: track 80 tcp is given twice",
 		shop + strings.Repeat("track 80 tcp\n", MaxTracks+1):         "37:1: error: more than 32 track lines",
-		shop + "track_fall 3\n":                                      "5:1: warning: track_fall has no effect without track",
-		shop + "track 80 tcp\ntrack_user ann\n":                      "6:1: warning: track_user has no effect without a mysql",
-		shop + "track 5432 postgres primary\ntrack_all_down serve\n": "5:1: warning: with track_all_down serve, clients reach a standby",
+		shop + "track_fall 3\n":                                      "5:1: error: track_fall has no effect without track",
+		shop + "track 80 tcp\ntrack_user ann\n":                      "6:1: error: track_user has no effect without a mysql",
+		shop + "track 5432 postgres primary\ntrack_all_down serve\n": "5:1: error: with track_all_down serve, clients reach a standby",
 	} {
 		var b strings.Builder
 		if err := checked(t, conf).WriteText(&b); err != nil {

@@ -114,33 +114,29 @@ func (c *checks) neverChosen(s *state.Service) {
 	}
 }
 
-// ignoredWeights warns about weights that differ although the method does not look at them.
+// ignoredWeights reports weights that differ although the method does not look at them.
 func (c *checks) ignoredWeights(s *state.Service) {
 	why := "add weighted_roundrobin"
 	switch {
 	case Direct(s), s.Prio && len(s.Discoveries) > 0:
 		return
 	case s.Prio:
-		why = "prio is on"
+		why = "prio is on; remove them"
 	case s.TakesWeightedTurns(), s.Weight, s.LeastConn, s.HashesKey(), usesWeights(s) && s.HTTP.Cookie == "":
 		return
 	}
-	for i := range s.Servers {
-		if weight := s.Servers[i].Weight; weight > 0 && s.Servers[i].Usable() {
-			if slices.ContainsFunc(s.Servers, func(v state.Server) bool { return v.Usable() && v.Weight != weight }) {
-				c.warnf(serverPlace(s.Name, i), "the servers' weights have no effect: %s", why)
-			}
-			return
-		}
+	i := slices.IndexFunc(s.Servers, func(v state.Server) bool { return hasAddress(&v) && v.Weight > 0 })
+	if i >= 0 && slices.ContainsFunc(s.Servers, func(v state.Server) bool { return hasAddress(&v) && v.Weight != s.Servers[i].Weight }) {
+		c.mismatchf(true, serverPlace(s.Name, i), "the servers' weights have no effect: %s", why)
 	}
 }
 
-// weightedRoundRobin warns about keywords that conflict with weighted_roundrobin.
+// weightedRoundRobin reports keywords that conflict with weighted_roundrobin.
 func (c *checks) weightedRoundRobin(s *state.Service) {
 	switch at := (position{s.Name, "weighted_roundrobin", 0}); {
 	case s.WeightedRoundRobin == state.WeightedOff:
 	case s.Prio:
-		c.warnf(at, "weighted_roundrobin has no effect while prio is on")
+		c.idlef(at, "weighted_roundrobin has no effect while prio is on: keep one")
 	case s.WeightedRoundRobin == state.WeightedSticky && s.RoundRobin && !c.mentions(position{s.Name, "sticky", 0}):
 		c.warnf(at, "sticky has no effect while roundrobin is on")
 	case s.Weight, s.LeastConn, s.Hash != state.HashOff && c.mentions(position{s.Name, "hash", 0}):
@@ -148,12 +144,15 @@ func (c *checks) weightedRoundRobin(s *state.Service) {
 	}
 }
 
-// usesWeights reports whether s balances by hash or weighted round robin, and has a server with a
-// weight. Discovered servers always have one.
+// usesWeights reports whether s balances by hash or weighted round robin, and has a server with a weight.
 func usesWeights(s *state.Service) bool {
 	hashed := (s.Hash == state.HashOn || s.Hash == state.HashMachine) && !s.LeastConn && !s.Weight && !s.Prio
-	return (hashed || s.TakesWeightedTurns()) &&
-		(len(s.Discoveries) > 0 || slices.ContainsFunc(s.Servers, func(v state.Server) bool { return v.Weight > 0 }))
+	return (hashed || s.TakesWeightedTurns()) && hasWeights(s)
+}
+
+// hasWeights reports whether a server of s has a weight. Discovered servers always have one.
+func hasWeights(s *state.Service) bool {
+	return len(s.Discoveries) > 0 || slices.ContainsFunc(s.Servers, func(v state.Server) bool { return v.Weight > 0 })
 }
 
 // Weights returns the implicit weights to append to the operations of a control command, see

@@ -29,19 +29,39 @@ func WriteBrief(w io.Writer, v *state.View, l Local) error {
 	for _, list := range v.Named {
 		writeEntries(out, state.List{Name: list.Name}, list.Entries)
 	}
+	var lines []string
 	for _, s := range v.Services {
-		lines := briefLines(s, v, &l)
+		own := briefLines(s, v, &l)
 		if s.Name != state.DefaultService {
-			fmt.Fprintf(out, "\nservice %s\n", s.Name)
-		} else if len(lines) > 0 && out.Buffered() > 0 {
-			fmt.Fprintln(out)
+			lines = append(lines, "", "service "+s.Name)
+		} else if len(own) > 0 && out.Buffered() > 0 {
+			lines = append(lines, "")
 		}
-		for _, line := range lines {
-			fmt.Fprintln(out, wrapped(line))
-		}
+		lines = append(lines, own...)
+	}
+	commentOutIdle(lines, v, &l)
+	for _, line := range lines {
+		fmt.Fprintln(out, wrapped(line))
 	}
 	return out.Flush()
 }
+
+// commentOutIdle turns the lines for which a file would be refused as idle into comments. A sound site has
+// such settings: each service gets all lines of `defaults`, and `no health` leaves those of its check.
+func commentOutIdle(lines []string, v *state.View, l *Local) {
+	statements, _ := ParseReader("config", strings.NewReader(strings.Join(lines, "\n"))) // a line that is too long stays as it is
+	for _, f := range (Checker{}).Examine(&Plan{View: v, Local: *l}, statements) {
+		if !f.Idle || !f.Strict || f.Line == 0 {
+			continue
+		}
+		if line := lines[f.Line-1]; !strings.HasPrefix(line, "server ") && !strings.HasPrefix(line, idlePrefix) {
+			lines[f.Line-1] = idlePrefix + line
+		}
+	}
+}
+
+// idlePrefix begins the comments of commentOutIdle.
+const idlePrefix = "# no effect: "
 
 func writeEntries(w io.Writer, list state.List, entries []state.ACLEntry) {
 	for _, e := range entries {

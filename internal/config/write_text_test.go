@@ -173,7 +173,7 @@ func TestWhatIsWrittenReadsBackAsTheSameState(t *testing.T) {
 		if err := WriteBrief(&b, m.View(), Local{}); err != nil {
 			t.Fatal(err)
 		}
-		if statements, err = ParseReader("brief", strings.NewReader(b.String())); err == nil {
+		if statements, err = ParseReader("brief", strings.NewReader(strings.ReplaceAll(b.String(), idlePrefix, ""))); err == nil {
 			p, err = planner().Plan(t.Context(), statements)
 		}
 		if err != nil {

@@ -30,18 +30,22 @@ type examinedText struct {
 }
 
 func examineText(plan *config.Plan, statements []config.Statement) *examinedText {
+	return examineWith(config.Checker{}, plan, statements)
+}
+
+func examineWith(checker config.Checker, plan *config.Plan, statements []config.Statement) *examinedText {
 	lines := sha256.New()
 	for i := range statements {
 		fmt.Fprintf(lines, "%q %q\n", statements[i].Service, statements[i].Text)
 	}
-	t := &examinedText{plan: plan, findings: config.Checker{}.Examine(plan, statements)}
+	t := &examinedText{plan: plan, findings: checker.Examine(plan, statements)}
 	lines.Sum(t.sum[:0])
 	return t
 }
 
-// examineOwnText is examineText for the files of this node.
-func examineOwnText(plan *config.Plan, statements []config.Statement) *examinedText {
-	t, seen := examineText(plan, statements), map[string]bool{}
+// examineOwnText is examineText for the files of this node, whose addresses must also fit this machine.
+func (f *fileSettings) examineOwnText(plan *config.Plan, statements []config.Statement) *examinedText {
+	t, seen := examineWith(f.machine, plan, statements), map[string]bool{}
 	for i := range statements {
 		name := statements[i].Pos.File
 		if seen[name] {
@@ -95,12 +99,12 @@ func isAboutOwnFile(f config.Finding) bool { return f.File == "" }
 
 // judgeIncluded refuses an included file for the faults that it adds to the settings now.
 func judgeIncluded(text *examinedText, now *state.View) error {
-	return text.findings.Strict().LenientFor(faultsOfState(now, &text.plan.Local)).Err()
+	return text.findings.Strict().LenientFor(faultsOfState(config.Checker{}, now, &text.plan.Local)).Err()
 }
 
 // faultsOfState returns the faults that the settings show without a text.
-func faultsOfState(v *state.View, l *config.Local) config.Report {
-	return config.Checker{}.Examine(&config.Plan{View: v, Local: *l}, nil).Strict()
+func faultsOfState(checker config.Checker, v *state.View, l *config.Local) config.Report {
+	return checker.Examine(&config.Plan{View: v, Local: *l}, nil).Strict()
 }
 
 // revisionText returns the text of the revision of v; nil if there is none.
@@ -163,7 +167,7 @@ func (f *fileSettings) faults() commands.Faults {
 		if key.revision != nil {
 			found.Lines = append(found.Lines, slices.DeleteFunc(key.revision.findings.Strict(), isAboutOwnFile)...)
 		}
-		for _, f := range faultsOfState(now.View, f.local.Load()) {
+		for _, f := range faultsOfState(f.machine, now.View, f.local.Load()) {
 			if !slices.ContainsFunc(found.Lines, func(line config.Finding) bool { return line.What == f.What }) {
 				found.Lines = append(found.Lines, f)
 			}

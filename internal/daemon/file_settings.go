@@ -27,6 +27,7 @@ type fileSettings struct {
 	local     *atomic.Pointer[config.Local]
 	revisions *revision.Keeper
 	log       *slog.Logger
+	machine   config.Checker // see preflight.Machine.Faults
 
 	unmerged atomic.Pointer[unmerged] // nil after a reload
 
@@ -118,7 +119,7 @@ func (f *fileSettings) planStart(ctx context.Context, file []config.Statement) (
 	statements := f.line.With(file)
 	plan, err := f.planner(nil).Plan(ctx, statements)
 	if err == nil {
-		f.own.Store(examineOwnText(plan, statements))
+		f.own.Store(f.examineOwnText(plan, statements))
 	}
 	return plan, err
 }

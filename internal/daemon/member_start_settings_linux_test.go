@@ -24,7 +24,7 @@ func TestFirstStartOfACluster(t *testing.T) {
 					time.Sleep(20 * time.Second) // two form the cluster, and the third comes late
 				}
 				w.await("the newest level", func() bool { return w.nodes[0].state.View().Level() == state.NewestLevel })
-				w.works("on_down reset")
+				w.works("on_down keep")
 				if log := w.log.String(); strings.Contains(log, "the file differs") {
 					t.Errorf("a node warns of its file:\n%s", log)
 				}

@@ -89,9 +89,14 @@ func (m *ruleModel) judge(next, got modelSettings) error {
 var (
 	modelEntries = []string{"permit 10.0.0.0 255.0.0.0", "deny 10.1.0.0 255.255.0.0", "permit 192.0.2.0 255.255.255.0", "permit 198.51.100.0 255.255.255.0"}
 	modelValues  = map[string][]string{
-		"balance": {"roundrobin", "weighted_roundrobin", "leastconn", "weight", "prio", "hash", "hash path", "hash query a"},
+		"balance": {"roundrobin", "weighted_roundrobin", "leastconn", "weight", "prio", "hash"},
 		"sticky":  {"address", "off", "cookie a", "cookie b"},
 		"timeout": {"7", "8", "9"},
+	}
+	keyValues = map[string][]string{ // stickiness is refused beside a key
+		"balance": {"roundrobin", "leastconn", "hash", "hash path", "hash query a"},
+		"sticky":  {"off"},
+		"timeout": modelValues["timeout"],
 	}
 )
 
@@ -111,7 +116,7 @@ func (s modelSettings) clone() modelSettings {
 }
 
 func (s modelSettings) text() string {
-	text := "http / acl office " + strings.Join(s.list, " / acl office ")
+	text := "http / server 0 weight 1 / acl office " + strings.Join(s.list, " / acl office ")
 	for _, word := range slices.Sorted(maps.Keys(s.values)) {
 		text += " / " + word + " " + s.values[word]
 	}
@@ -125,6 +130,7 @@ type ruleTrial struct {
 	t        *rapid.T
 	stored   bool
 	outcomes map[string]int
+	values   map[string][]string // modelValues or keyValues
 
 	lists, touched modelLists // touched: by this history
 	revision       int        // the number of the latest
@@ -157,7 +163,8 @@ func TestChangesFollowTheRule(t *testing.T) {
 }
 
 func (r *ruleTrial) begin() {
-	r.file = modelSettings{map[string]string{"balance": "roundrobin", "sticky": "address", "timeout": "7"}, slices.Clone(modelEntries[2:])}
+	r.values = rapid.SampledFrom([]map[string][]string{modelValues, modelValues, keyValues}).Draw(r.t, "values")
+	r.file = modelSettings{map[string]string{"balance": "roundrobin", "sticky": r.values["sticky"][0], "timeout": "7"}, slices.Clone(modelEntries[2:])}
 	r.w.works("revert")
 	r.play("new local")
 	r.beginLists()
@@ -168,7 +175,7 @@ func (r *ruleTrial) begin() {
 
 func (r *ruleTrial) drawValue() (word, value string) {
 	word = rapid.SampledFrom(slices.Sorted(maps.Keys(modelValues))).Draw(r.t, "keyword")
-	return word, rapid.SampledFrom(modelValues[word]).Draw(r.t, "value")
+	return word, rapid.SampledFrom(r.values[word]).Draw(r.t, "value")
 }
 
 // editFile sets a value, and adds, moves or removes an entry.

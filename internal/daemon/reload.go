@@ -85,7 +85,7 @@ func (d *daemon) readAgain(ctx context.Context) (file reload.Input, err error) {
 
 // judgeFile refuses a file that was read again for its faults, or else gives its warnings.
 func (d *daemon) judgeFile(ctx context.Context, file reload.Input) (*examinedText, error) {
-	text := examineOwnText(file.Plan, file.Line.With(file.Statements))
+	text := d.file.examineOwnText(file.Plan, file.Line.With(file.Statements))
 	if err := d.file.judgeReload(text, d.file.now()); err != nil {
 		return nil, err
 	}

@@ -185,7 +185,7 @@ func TestKeywordsInARevision(t *testing.T) {
 		for _, row := range keywordRows {
 			_, refused := row.except.of(single)
 			if config.Lookup(keywordOf(row.add)).Kind == config.KindReplicated && !refused && (row.add != "transparent" || os.Geteuid() == 0) {
-				rows, uploads = append(rows, row), append(uploads, w.site(baseSite, row.with, row.add))
+				rows, uploads = append(rows, row), append(uploads, w.site(baseSite, strings.Replace(row.with, withLog, "", 1), row.add))
 			}
 		}
 		for _, name := range []string{"a.pem", "b.pem", "a.key", "a.txt", "a/localhost.crt"} {

@@ -92,7 +92,7 @@ func (d *daemon) DropRevisions(ctx context.Context, by string, forced bool) ([]s
 	if err := d.process(ctx, now.View).Reload(file.Plan, file.Statements); err != nil {
 		return nil, err
 	}
-	text := examineOwnText(file.Plan, file.Line.With(file.Statements))
+	text := d.file.examineOwnText(file.Plan, file.Line.With(file.Statements))
 	if err := text.refusal(); err != nil {
 		return nil, err
 	}

@@ -199,16 +199,16 @@ func TestAFileThatOverrulesAListWarns(t *testing.T) {
 }
 
 func TestEmptyingAListWarnsIfItIsInUse(t *testing.T) {
-	for _, use := range []string{"client_acl 1", "client_exempt_acl 1"} {
-		inWorld(t, single, false, func(w *world) {
-			w.writeFile("acl 1 permit 192.0.2.7 / acl 2 permit 192.0.2.7 / " + use)
-			w.works("reload")
-			w.writeFile(use)
-			if reply := w.onSocket("reload", noUpload); !strings.Contains(reply, "list 1 now permits every client") || strings.Contains(reply, "list 2") {
-				w.t.Errorf("%s: got %q, want a warning about list 1 only", use, reply)
-			}
-		})
-	}
+	inWorld(t, single, false, func(w *world) {
+		w.writeFile("acl 1 permit 192.0.2.7 / acl 2 permit 192.0.2.7 / client_acl 1")
+		w.works("reload")
+		w.writeFile("client_acl 1")
+		if reply := w.onSocket("reload", noUpload); !strings.Contains(reply, "list 1 now permits every client") || strings.Contains(reply, "list 2") {
+			w.t.Errorf("got %q, want a warning about list 1 only", reply)
+		}
+		w.writeFile("client_rate 9/1 / client_exempt_acl 1")
+		w.replies("reload", "error: ", "nobody has limits")
+	})
 }
 
 func TestEmptyingTheListOfMaintenanceIsRefused(t *testing.T) {
@@ -255,7 +255,7 @@ func TestANewLineOverridesACommandEvenWithItsDefault(t *testing.T) {
 		w.replies("sticky", "address")
 		w.replies("balance", "leastconn")
 		w.revises("apply -", w.site(baseSite, "balance hash"), "revision 5\n")
-		w.works("balance weight")
+		w.works("balance prio")
 		w.revises("apply -", w.site(baseSite, "balance roundrobin / sticky off"), "revision 6\n")
 		w.replies("balance", "roundrobin")
 	})

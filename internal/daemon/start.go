@@ -127,6 +127,7 @@ func run(ctx context.Context, c Config, file startFile, parent *background.Paren
 		logOutput: logs.NewOutput(c.Stderr, 0), wakeup: wait.NewSignal(), hooks: noHooks, host: c.Host,
 	}
 	d.log = d.logOutput.Logger
+	d.file.machine = d.host.machine(ctx).Faults()
 	d.startedAsRoot = os.Geteuid() == 0
 	d.program, d.toSyslog = programFile(), c.toSyslog || parent.Waits()
 	d.predecessor, err = findPredecessor(ctx, from, c.Line.Takeover)

@@ -236,7 +236,7 @@ func (s *restrictedSite) fill(text string, r restriction) string {
 	text = strings.NewReplacer(
 		"{line}", r.lines, "{weaker}", r.weaker,
 		"{front}", "listen {listen}; "+s.client.lines, "{front2}", "listen {second}; "+s.client.lines, "{speaks}", s.client.lines,
-		"{server}", "server a {a}; blacklist 0; queue_timeout 0.1",
+		"{server}", "server a {a}; blacklist 0",
 	).Replace(text)
 	return s.expand([]string{strings.NewReplacer("{second}", s.second(), "{client}", s.client.address()).Replace(text)})[0]
 }

@@ -244,17 +244,18 @@ func (p *plan) config(b rig.Block, d dialing) string {
 		line(true, "service entry\nroute */0 s0\nroute */1%s s1", []string{"", "*", "/*"}[p.seed%3])
 		entry()
 	}
+	// At a max, a key gets 503 beside a free server. None of the fixed seeds that 1.2.0 can play has a key.
+	hashes := p.seed%4 == 2 && p.max == 0
 	for service := range p.services() {
-		line(true, "service s%d\nblacklist 0\nhealth none\ntimeout 600\nqueue_timeout 600", service)
+		line(true, "service s%d\nblacklist 0\nhealth none\ntimeout 600s", service)
 		if !p.routes || (p.diverts && service == 0) {
 			entry()
 		}
 		line(p.reuse, "http_reuse")
-		line(p.cookie, "cookie s%d", service)
+		line(p.cookie && !hashes, "cookie s%d", service)
 		line(p.roundRobin, "roundrobin")
-		// At a max, a key gets 503 beside a free server. None of the fixed seeds that 1.2.0 can play has a key.
-		line(p.seed%4 == 2 && p.max == 0, "balance hash path")
-		line(p.queue, "queue 1000")
+		line(hashes, "balance hash path")
+		line(p.queue, "queue 1000\nqueue_timeout 600")
 		line(p.weighted || p.backup, "retries 1\non_down_after 30") // in seeds that need a recent release anyway
 		line(p.responseTimeout > 0, "response_timeout %g", p.responseTimeout.Seconds())
 		line(p.weighted, "body_max 1G")

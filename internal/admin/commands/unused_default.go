@@ -8,15 +8,13 @@ import (
 	"strings"
 
 	"pen/internal/admin/replies"
-	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/state"
 )
 
 // A command without `service NAME` is about the service default. Where that is unused, the operator
-// means another one: a query covers the named services, and a server is found by its name. An access
-// or TLS command is refused, since it would protect nothing. Other changes still go to default, since a
-// script may be about to set it up, but get a warning.
+// means another one: a query covers the named services, and a server is found by its name. Other
+// commands are refused, since they would change nothing that a client meets.
 
 // namesService reports whether the request begins with `service NAME`.
 func (r request) namesService() bool { return strings.HasPrefix(r.Text, "service ") }
@@ -65,19 +63,15 @@ func (h *Handler) executeAmong(ctx context.Context, r request, named []*state.Se
 		return h.queryEach(ctx, r, named, "%[2]s service %[1]s\n")
 	case len(named) == 1 && ((r.Keyword.Kind == config.KindRead && name != "close") || (name == "server" && r.IsServerQuery())):
 		return h.executeIn(ctx, r.in(named[0]))
+	case name == "status": // it is mostly about the process
+		return h.executeIn(ctx, r)
 	case name == "mode", r.AsksValue():
 		if h.allReplyAlike(ctx, r, named) { // scripts expect a plain value
 			return h.executeIn(ctx, r.in(named[0]))
 		}
 		return h.queryEach(ctx, r, named, "%s: %s\n")
-	case r.Guards():
-		return replyError(r.w, fmt.Errorf("the service default is unused; put `service NAME` before the command; services: %s", config.ServiceNames(named)))
 	}
-	err := h.executeIn(ctx, r)
-	if h.State.View().Service(r.Service).Listen.Text == "" {
-		notice.Warn(ctx, "the service default is unused; put `service NAME` before the command; services: %s", config.ServiceNames(named))
-	}
-	return err
+	return replyError(r.w, fmt.Errorf("put `service NAME` before the command; services: %s", config.ServiceNames(named)))
 }
 
 // onlySite returns the one service that accepts HTTP requests for servers; nil if there are none or

@@ -94,7 +94,6 @@ func (d *Doctor) examineNode(ctx context.Context) Report {
 	var paths Report
 	all.Go(func() { paths = d.examinePaths(ctx, d.others()) })
 	r := d.examineMachine()
-	d.noteTwoNetworks(&r)
 	all.Wait()
 	r.Nodes, r.Checks = []string{d.nodeName()}, r.Checks+3*len(d.others())
 	r.Findings, r.Unknown = append(r.Findings, paths.Findings...), append(r.Unknown, paths.Unknown...)

@@ -26,7 +26,6 @@ type dialog struct {
 	networks []network
 
 	checkNotRouter func(netip.Addr) error
-	warnedOf       netip.Addr // the router's address, once the user has been warned of it
 
 	introduced bool
 
@@ -175,17 +174,15 @@ func (d *dialog) askAddress(ctx context.Context, peers []config.Peer) (string, e
 		if err := check("--vip=" + text); err != nil {
 			return "", err
 		}
-		return text, d.warnOfRouter(settings(parsed("--vip=" + text)))
+		return text, d.refuseRouter(settings(parsed("--vip=" + text)))
 	})
 }
 
-// warnOfRouter returns an error the first time that a virtual address is the default router's. Whoever
-// enters that address again means it.
-func (d *dialog) warnOfRouter(l config.Local) error {
+// refuseRouter returns an error if a virtual address is the default router's.
+func (d *dialog) refuseRouter(l config.Local) error {
 	for _, a := range l.Virtual() {
-		if err := d.checkNotRouter(a); err != nil && a != d.warnedOf {
-			d.warnedOf = a
-			return fmt.Errorf("warning: %w, or enter this one again to keep it", err)
+		if err := d.checkNotRouter(a); err != nil {
+			return err
 		}
 	}
 	return nil

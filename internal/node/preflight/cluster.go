@@ -65,11 +65,6 @@ func clusterProblems(s *subject) (all []config.Problem) {
 		for _, e := range joined.Errors(vip.Check(addresses)) {
 			all = append(all, config.Problem{Keyword: word, Index: vipOfError(l, e), Err: e})
 		}
-		for i, a := range l.Virtual() {
-			if err := CheckNotRouter(a); err != nil {
-				all = append(all, config.Problem{Keyword: word, Index: i, Err: err, Warning: true})
-			}
-		}
 		if err := checkGateway(l, addresses, gateway); err != nil {
 			all = append(all, config.Problem{Keyword: "vip", Err: err, Warning: true})
 		}
@@ -89,7 +84,7 @@ func CheckNotify(file string) error {
 }
 
 // CheckNotRouter returns an error if a virtual address is this machine's default router, and nil if the
-// routes cannot be read. The error is only worth a warning: a node may route through the holder.
+// routes cannot be read.
 func CheckNotRouter(addr netip.Addr) error {
 	if isRouter, _ := vip.IsDefaultRouter(addr); isRouter {
 		return fmt.Errorf("%s is this machine's default router: a node that takes its address cuts the subnet off; choose a free address", addr)

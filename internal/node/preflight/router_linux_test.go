@@ -15,7 +15,7 @@ import (
 	"pen/vip"
 )
 
-func TestTheRoutersAddressAsVIPIsAWarning(t *testing.T) {
+func TestTheRoutersAddressAsVIPIsRefused(t *testing.T) {
 	tier.NeedRoot(t)
 	tier.NeedProgram(t, "ip")
 	runtime.LockOSThread() // never unlocked, so the thread and its namespace end with the test
@@ -42,12 +42,12 @@ func TestTheRoutersAddressAsVIPIsAWarning(t *testing.T) {
 	machine := Machine{Addresses: func(*config.Local) (addresses vip.Config, gateway vip.Gateway) { return addresses, gateway }}
 
 	var got []int
-	for _, p := range clusterProblems(&subject{Machine: machine, local: l}) {
-		if p.Warning && strings.Contains(p.Err.Error(), "default router") {
+	for _, p := range networkFaults(&subject{Machine: machine, local: l}) {
+		if p.Strict && strings.Contains(p.Err.Error(), "default router") {
 			got = append(got, p.Index)
 		}
 	}
 	if want := []int{1, 3}; !slices.Equal(got, want) {
-		t.Errorf("got warnings about the addresses %v, want %v", got, want)
+		t.Errorf("got faults about the addresses %v, want %v", got, want)
 	}
 }

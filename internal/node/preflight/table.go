@@ -44,6 +44,7 @@ const syntax = config.FaultySyntax
 var checks = []check{
 	// name, function; --check, start, reload, command; nodes; unless
 	{"cluster", clusterProblems, refuseUnlessDenied, refuseUnlessAddress, skip, skip, anyNode, syntax | config.FaultyCluster},
+	{"network", networkFaults, refuse, refuse, skip, skip, serving, syntax | config.FaultyCluster}, // for a reload, see Machine.Faults
 	{"open files", fileLimitProblems, refuse, refuse, skip, refuse, serving, 0},
 	{"dsr_if", eachService(directProblems), refuseUnlessDenied, refuseUnlessAddress, skip, refuse, serving, syntax},
 

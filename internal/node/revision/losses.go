@@ -38,7 +38,8 @@ func Losses(before, after *state.View) (warnings []string) {
 			}
 		}
 		if old.TLS != now.TLS || old.Files != now.Files {
-			warnings = slices.Concat(warnings, lostCertificates(old, now, after), lostRevocations(old, now))
+			heir := tlsHeir(old, now, after)
+			warnings = slices.Concat(warnings, lostCertificates(old, heir, after), lostRevocations(old, heir))
 		}
 		if wasRelayed[old.Name] && !isRelayed[now.Name] && old.HasServers() && len(now.Restrictions) > 0 {
 			warnings = append(warnings, fmt.Sprintf("path and auth do not reach the connections that service %s has from before http: "+
@@ -47,6 +48,20 @@ func Losses(before, after *state.View) (warnings []string) {
 		warnings = append(warnings, lostRestrictions(old, now)...)
 	}
 	return warnings
+}
+
+// tlsHeir returns the service that ends TLS for the clients of old after a change. That is now, its successor,
+// unless now has become the target of a route, and another service has taken over its listener.
+func tlsHeir(old, now *state.Service, after *state.View) *state.Service {
+	if old.Listen.Text == "" || now.Listen.Text != "" {
+		return now
+	}
+	for _, s := range after.Services {
+		if s.Listen.Text != "" && s.Listen.Addr.Port() == old.Listen.Addr.Port() && s.LeadsTo(now.Name) {
+			return s
+		}
+	}
+	return now
 }
 
 // reachedWithoutHTTP returns the services that get clients from a listener without `http`, be it their

@@ -54,3 +54,22 @@ func TestOnlyTheChangeToHTTPWarnsOfOlderConnections(t *testing.T) {
 		}
 	}
 }
+
+func TestAListenerThatBecomesATargetKeepsItsCertificateInFront(t *testing.T) {
+	listener := func(name, names string, routes state.Routes) *state.Service {
+		s := &state.Service{Name: name, Routes: routes}
+		s.Listen.Text = "443"
+		s.TLS.ACME = names
+		return s
+	}
+	before := &state.View{Services: []*state.Service{listener("site", "a.test", nil)}}
+	for names, want := range map[string]string{
+		"a.test b.test": "[]",
+		"b.test":        "[the change leaves service front without a certificate for a.test]",
+	} {
+		after := &state.View{Services: []*state.Service{listener("front", names, state.Routes{"*": {To: "site"}}), {Name: "site"}}}
+		if got := fmt.Sprint(Losses(before, after)); got != want {
+			t.Errorf("%s: got %s, want %s", names, got, want)
+		}
+	}
+}

@@ -1,8 +1,7 @@
-package doctor
+package preflight
 
 import (
 	"cmp"
-	"net"
 	"net/netip"
 	"strings"
 	"testing"
@@ -10,7 +9,7 @@ import (
 	"pen/internal/config"
 )
 
-func TestAPairWithTwoNetworksGetsANote(t *testing.T) {
+func TestAPairWithTwoNetworksIsRefused(t *testing.T) {
 	const (
 		inside  = "peers 10.0.1.1 10.0.1.2\n"
 		outside = "peers 10.0.0.1 10.0.0.2\n"
@@ -35,6 +34,7 @@ func TestAPairWithTwoNetworksGetsANote(t *testing.T) {
 		{"peers outside", outside + vip + server, ""},
 		{"one network", inside + "vip 10.0.1.10/24\n" + server, ""},
 		{"a direct cable", "peers 10.0.2.1 10.0.2.2\n" + vip + server, ""},
+		{"a direct cable to a server on the other node", inside + vip + "listen 80\nserver a 10.0.1.2:81\n", ""},
 		{"a witness", "peers 10.0.1.1 10.0.1.2 10.0.1.3:witness\n" + vip + server, ""},
 	} {
 		statements, err := config.ParseReader("pen.conf", strings.NewReader("cluster a\n"+c.file))
@@ -45,18 +45,16 @@ func TestAPairWithTwoNetworksGetsANote(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := newMachine(&plan.Local, plan.View)
-		var vips []heldAddress
-		for _, v := range m.local.VIPs {
-			vips = append(vips, heldAddress{v, link{Interface: &net.Interface{Name: linkTo(v.Prefix.Addr())}}})
-		}
 		var gatewayLinks []string
-		for word := range strings.FieldsSeq(cmp.Or(m.local.Gateway, "10.0.0.254")) {
+		for word := range strings.FieldsSeq(cmp.Or(plan.Local.Gateway, "10.0.0.254")) {
 			if gateway, err := netip.ParseAddr(word); err == nil {
 				gatewayLinks = append(gatewayLinks, linkTo(gateway))
 			}
 		}
-		got := m.twoNetworksNote(vips, m.local.Peers[1].Addr.Addr(), gatewayLinks, linkTo)
+		got := ""
+		if err := checkPair(&plan.Local, plan.View, network{gatewayLinks, linkTo, linkTo}); err != nil {
+			got = err.Error()
+		}
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
@@ -66,14 +64,11 @@ func TestAPairWithTwoNetworksGetsANote(t *testing.T) {
 // The kernel gives packets for 127.0.0.2 the source 127.0.0.1, as it does for a neighbour on any subnet.
 func TestLinkTowardsGoesByTheSourceAddress(t *testing.T) {
 	own, neighbour := netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("127.0.0.2")
-	links := []link{
-		{&net.Interface{Name: "eth0"}, []netip.Prefix{netip.MustParsePrefix("127.0.0.9/8")}},
-		{&net.Interface{Name: "eth1"}, []netip.Prefix{netip.PrefixFrom(own, 8)}},
-	}
-	if got := linkTowards(links, neighbour); got != "eth1" {
+	all := links{{"eth0", netip.MustParsePrefix("127.0.0.9/8")}, {"eth1", netip.PrefixFrom(own, 8)}}
+	if got := all.towards(neighbour); got != "eth1" {
 		t.Errorf("a neighbour: got %q, want eth1", got)
 	}
-	if got := linkTowards(links, own); got != "" {
+	if got := all.towards(own); got != "" {
 		t.Errorf("this machine: got %q, want none", got)
 	}
 }
