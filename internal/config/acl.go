@@ -105,22 +105,44 @@ func aclOps(s *Statement, e *environment) ([]state.Op, error) {
 	if err != nil {
 		return nil, &Refused{Err: err}
 	}
+	if s.context == InControl && !isClassicList(e.view, list) {
+		ops = append(ops, s.keepEndOps(entriesOf(e.view, list))...)
+	}
 	return append(ops, s.moreEntries...), nil
 }
 
+// keepEndOps returns the operations that move a list's final entries for whole families, such as those of
+// `permit all`, behind the entry that a command has appended. That entry could otherwise never match.
+func (s *Statement) keepEndOps(entries []state.ACLEntry) (ops []state.Op) {
+	isFamily := func(e state.ACLEntry) bool { return e.Mask.IsUnspecified() }
+	added, _ := parseEntries(s.texts(1)) // entryOps has checked them
+	first := slices.IndexFunc(entries, isFamily)
+	if first < 0 || isFamily(added[0]) || slices.ContainsFunc(entries[first:], func(e state.ACLEntry) bool { return !isFamily(e) }) {
+		return nil
+	}
+	for _, e := range entries[first:] {
+		ops = append(ops, state.RemoveACLEntry{List: s.List(), Entry: e})
+	}
+	return append(ops, appendOps(s.List(), entries[first:])...)
+}
+
 // entryOps returns the operations of a statement that adds an entry.
-func (s *Statement) entryOps() (ops []state.Op, _ error) {
+func (s *Statement) entryOps() ([]state.Op, error) {
 	entries, err := parseEntries(s.texts(1))
+	return appendOps(s.List(), entries), err
+}
+
+func appendOps(l state.List, entries []state.ACLEntry) (ops []state.Op) {
 	for _, entry := range entries {
-		if name := s.List().Name; name != "" {
+		if l.Name != "" {
 			// The name is a substring of its line. Interning it keeps the operation from retaining the whole
 			// line.
-			ops = append(ops, state.AppendNamedACL{Name: unique.Make(name).Value(), Entry: entry})
+			ops = append(ops, state.AppendNamedACL{Name: unique.Make(l.Name).Value(), Entry: entry})
 		} else {
-			ops = append(ops, state.AppendACL{List: s.List().Number, Entry: entry})
+			ops = append(ops, state.AppendACL{List: l.Number, Entry: entry})
 		}
 	}
-	return ops, err
+	return ops
 }
 
 func clearList(l state.List) state.Op {
@@ -217,7 +239,8 @@ func (c *checks) list(at position, what string, l state.List) {
 	case l.Name == "" && list == nil:
 		c.warnf(at, "%s %d: there are lists 0 to %d, and those with names", what, l.Number, state.ACLs-1)
 	case l != state.Numbered(0) && list != nil && len(list.Entries) == 0:
-		c.warnf(at, "access list %v is empty, so it permits everybody", l)
+		opens := at.word != "control_acl" && !isClassicList(c.View, l) && !c.broken
+		c.reportf(opens, at, "access list %v is empty, so it permits everybody: give it an entry, or name list 0", l)
 	}
 }
 

@@ -30,6 +30,8 @@ type Finding struct {
 	// ClosingRoute is the `route` line that would stop the requests which this finding's route leads past a
 	// closed name or path.
 	ClosingRoute string `json:"-"`
+	// Further counts the other lines that have this fault and no finding of their own. One more is a new fault.
+	Further int `json:"-"`
 
 	ofServers bool // see checks.mismatchf
 }
@@ -147,12 +149,12 @@ func (r Report) AtStart(l *Local) Report {
 func (r Report) LenientFor(known Report) Report {
 	left := map[string]int{}
 	for _, f := range known.Strict() {
-		left[f.What]++
+		left[f.What] += 1 + f.Further
 	}
 	r = slices.Clone(r)
 	for i, f := range r {
-		if f.Strict && left[f.What] > 0 {
-			left[f.What]--
+		if f.Strict && left[f.What] > f.Further {
+			left[f.What] -= 1 + f.Further
 			r[i].Severity = SeverityWarning
 		}
 	}

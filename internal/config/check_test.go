@@ -92,7 +92,7 @@ func TestCheckFinds(t *testing.T) {
 		{goodConf + "metrics /run/m\n", "pen.conf:3:9: error: metrics: \"/run/m\" is a path, expected [HOST:]PORT"},
 		{goodConf + "metrics 10.0.0.1\n", "pen.conf:3:9: error: metrics: \"10.0.0.1\" has no port, expected [HOST:]PORT"},
 		{goodConf + "control foo\n", "pen.conf:3:9: error: control: port foo out of range, expected [HOST:]PORT or a path"},
-		{goodConf + "client_acl 3\n", "pen.conf:3:1: warning: access list 3 is empty, so it permits everybody"},
+		{goodConf + "client_acl 3\n", "pen.conf:3:1: warning: access list 3 is empty, so it permits everybody: give it an entry, or name list 0"},
 		{goodConf + "server 0 acl 11\n", "pen.conf:3:1: warning: server 0 acl 11: there are lists 0 to 9, and those with names"},
 		{goodConf + "server 0 max -1\n", "pen.conf:3:1: warning: server 0 max -1: it counts as always full"},
 		{goodConf + "abuse 10.0.0.9:80\n", "pen.conf:3:1: warning: the abuse server is never used: client_acl is list 0, which denies nobody"},

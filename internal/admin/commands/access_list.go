@@ -62,7 +62,7 @@ func warnOfLists(ctx context.Context, r request, before, after *state.View) {
 			notice.Warn(ctx, "access list %v now denies %s", l, who)
 		case was == nil, is == nil, !after.IsOpenable(l), admitsUnlisted(was) == admitsUnlisted(is):
 		case !admitsUnlisted(is):
-			if r.RemovesEntry() {
+			if edits && len(was.Entries) > 0 && !is.PermitsByDefault() {
 				notice.Warn(ctx, "access list %v now denies every client that no entry matches, because its last entry permits", l)
 			}
 		case !is.PermitsByDefault(): // it ends with `permit all`
