@@ -2,9 +2,9 @@ package proxy
 
 import "context"
 
-// resetDown carries out `on_down reset` for f, until ctx ends. Unlike `on_down close` it does not probe
-// whether the server still knows a connection: a database's former primary still does, but refuses
-// every write.
+// resetDown carries out the resets of `on_down reset` and single_primary for f, until ctx ends. Unlike
+// `on_down close` it does not probe whether the server still knows a connection: a database's former
+// primary still does, but refuses every write.
 func (p *Proxy) resetDown(ctx context.Context, f *frontend) {
 	for {
 		down := f.backend.AwaitResets(ctx)

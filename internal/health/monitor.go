@@ -29,6 +29,9 @@ type Plan struct {
 	ObserveOnly bool
 	// FastInterval replaces Interval while the last result contradicts the status; 0: a quarter of it.
 	FastInterval time.Duration
+	// ProbeClientPort, if not nil, tests whether the server accepts connections at the port of its
+	// clients. It is called after a failed check that may mean a replica, and has its own Timeout.
+	ProbeClientPort func(context.Context) error
 }
 
 // Result is what a check has found.
@@ -236,7 +239,8 @@ func (m *Monitor[K]) popExpired() (expired []*watch[K], wait time.Duration) {
 
 // start begins a check.
 func (m *Monitor[K]) start(ctx context.Context, w *watch[K]) {
-	if !m.startPolled(w) {
+	mayBlock := w.now.ProbeClientPort != nil
+	if mayBlock || !m.startPolled(w) {
 		m.checks.Go(func() { m.check(ctx, w) })
 	}
 }
@@ -247,6 +251,7 @@ func (m *Monitor[K]) check(ctx context.Context, w *watch[K]) {
 	if err == nil {
 		err = m.runUnlessPaused(ctx, w)
 		done()
+		err = w.now.ruleOutReplica(ctx, err)
 	}
 	if r, counts := m.evaluate(w, err); counts {
 		m.report(w.key, r)

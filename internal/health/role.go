@@ -1,6 +1,8 @@
 package health
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -61,6 +63,25 @@ func isVerdict(reason string) bool {
 // WrongRole, the role is only inferred, and the server may as well be broken.
 func (c *Check) MayBeReplica(reason string) bool {
 	return WrongRole(reason) || (c.file != "" && saysNo(reason)) || strings.HasPrefix(reason, "HTTP ")
+}
+
+// ruleOutReplica returns the result of a check, err, unless that suggests a replica although the port
+// of the clients accepts no connection. A program or an agent says no for a dead database too, so it
+// then returns a failure that no replica has.
+func (p *Plan) ruleOutReplica(ctx context.Context, err error) error {
+	if err == nil || p.ProbeClientPort == nil || !p.Check.MayBeReplica(err.Error()) {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, p.Timeout)
+	defer cancel()
+	closed := p.ProbeClientPort(limited)
+	switch {
+	case ctx.Err() != nil:
+		return ErrUnable
+	case closed == nil, errors.Is(closed, ErrUnable):
+		return err
+	}
+	return failed("%s at the clients' port; %s", explain(closed, nil, p.Timeout), err)
 }
 
 // saysNo reports whether a check's program has given a negative answer. One that was killed has given

@@ -150,6 +150,9 @@ func (h *Monitor) plan(s *Service, cfg *serviceConfig, v *Server, check *health.
 	for _, header := range cfg.HealthHeaders {
 		plan.Server.Headers = append(plan.Server.Headers, health.Header(header))
 	}
+	if cfg.checksRoleIndirectly(v) {
+		plan.ProbeClientPort = func(ctx context.Context) error { return s.prober.Probe(ctx, v, v.String()) }
+	}
 	plan.Server.PortForChecks = cfg.hasPortForChecks(v)
 	plan.Server.SawCertificate = func(seen health.Validity) { v.certificate.Store(&seen) }
 	if first := v.firstCheck.Load(); first != nil {
@@ -230,7 +233,7 @@ func (h *Monitor) note(k checkedServer, r health.Result) {
 	if r.Err == nil {
 		s.noteAnsweredCheck(v, now)
 	}
-	if r.Down && s.mustReset(v, now) {
+	if (r.Down && s.mustReset(v, now)) || (r.Changed && !r.Down) { // v may succeed a former primary
 		s.toReset.Send()
 	}
 	if r.Changed || (old != nil && !health.SameCause(old.Reason, v.downNow().Reason)) {

@@ -19,10 +19,10 @@ import (
 // failed may only have stalled. If a replica is promoted beside a primary that never failed, either may
 // be the right one, and both stay up.
 
-// doubtTime is how long this node doubts that a kept-out server has become a replica, if the only
-// evidence is an HTTP error or a failed check program. Both may also come from a primary that is
-// restarting. So if the server passes its checks again within this time, it is judged as a newcomer,
-// and not admitted at once like a promoted replica.
+// doubtTime is how long this node doubts that a failed or kept-out server has become a replica, if the
+// only evidence is an HTTP error or a failed check program. Both may also come from a primary that is
+// restarting, and has opened its port before the end of its recovery. So if the server passes its checks
+// again within this time, it is judged as a newcomer, and not admitted at once like a promoted replica.
 const doubtTime = 5 * time.Minute
 
 // roleEvidence is what this node's checks have shown of a server's role. Service.judging guards it.
@@ -35,7 +35,7 @@ type roleEvidence struct {
 	// settleTime.
 	settledAt  time.Time
 	declaredAt time.Time // start of the last check in which the server said that it is a replica
-	doubtedAt  time.Time // when the server, while kept out, was last inferred to have become a replica
+	doubtedAt  time.Time // when the server was last seen failed or kept out, see doubtTime
 }
 
 // forgetRole discards what this node's checks have shown of v's role. Call it when these checks no
@@ -82,15 +82,29 @@ func (cfg *serviceConfig) judgeFailure(v *Server, r health.Result) error {
 	if health.WrongRole(reason) {
 		v.role.declaredAt = r.Began
 	}
+	if !cfg.check.ChecksRole() && (cfg.isNoReplica(reason) || cfg.isNoReplica(v.downNow().Reason)) {
+		v.role.doubtedAt = time.Now()
+	}
 	if r.Down && cfg.check.MayBeReplica(reason) {
 		v.role.afterMaint = false
-		if health.IsKeptOut(v.downNow().Reason) && !health.WrongRole(reason) {
-			v.role.doubtedAt = time.Now()
-		}
 	} else if health.IsSecondPrimary(v.downNow().Reason) {
 		return health.FailedSecondPrimary(r.Err)
 	}
 	return r.Err
+}
+
+// isNoReplica reports whether the reason for which a server is down says that it has failed or is kept out.
+func (cfg *serviceConfig) isNoReplica(reason string) bool {
+	return reason != "" && reason != health.Admitted && !cfg.check.MayBeReplica(reason)
+}
+
+// checksRoleIndirectly reports whether single_primary learns v's role from a program or an agent, whose
+// answer does not show that the database itself runs.
+func (cfg *serviceConfig) checksRoleIndirectly(v *Server) bool {
+	if !cfg.Health.SinglePrimary || cfg.check == nil || cfg.Protocol != state.TCP || cfg.Engine() == state.EngineDirect {
+		return false
+	}
+	return cfg.check.Program() != "" || cfg.hasPortForChecks(v)
 }
 
 // judgePass returns why v is kept out although it passes its checks, or nil.

@@ -52,10 +52,12 @@ func (h *Monitor) standbyPlan(s *Service, cfg *serviceConfig, v *Server) health.
 	if cfg.check != nil && cfg.check.Program() == "" {
 		p := h.plan(s, cfg, v, cfg.check)
 		p.ObserveOnly = true
+		p.ProbeClientPort = nil
 		return p
 	}
 	p := h.plan(s, cfg, v, connectOnlyCheck)
 	p.ObserveOnly = true
+	p.ProbeClientPort = nil
 	p.Timeout = retryTimeout
 	address := p.Server.Address
 	p.Server = &health.Server{Address: address, Dial: func(ctx context.Context, _ string) (net.Conn, error) {
