@@ -35,7 +35,7 @@ func (d *daemon) proposeDueDefaults(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ops, err := now.DueDefaults(lines, d.local.Load())
+	ops, err := now.DueDefaults(lines, d.local.Load(), d.proxy.LastCheck)
 	if len(ops) == 0 || err != nil {
 		return err
 	}

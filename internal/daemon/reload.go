@@ -101,6 +101,7 @@ func (d *daemon) reloadOps(ctx context.Context, file reload.Input, now reload.St
 	file.State, file.Local, file.Now = now, *d.local.Load(), d.clock.At(time.Now()).Time()
 	file.Check = d.process(ctx, now.View).Reload
 	file.NewLines = reload.NewLines(d.file.own.Load().plan, file.Plan)
+	file.LastLines = d.file.own.Load().plan.Mentioned
 	ops, err := reload.Ops(ctx, file)
 	if err != nil {
 		return nil, err

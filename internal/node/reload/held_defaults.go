@@ -1,6 +1,7 @@
 package reload
 
 import (
+	"cmp"
 	"slices"
 
 	"pen/internal/config"
@@ -10,7 +11,7 @@ import (
 // Two defaults could stop a site that has been running without them. A site whose check has never passed
 // lives on `health_all_down serve`, and one with two poolers on the lack of single_primary.
 
-// passing returns how many servers of s have passed their last check. s may be nil.
+// passing returns how many servers of s get clients by the stored verdicts. s may be nil.
 func passing(s *state.Service) (n int) {
 	if s == nil {
 		return 0
@@ -40,26 +41,46 @@ func (f State) excludesAServer(op state.Op) bool {
 	return set.Option == state.OptSinglePrimary && passing(f.View.Service(set.Service)) > 1
 }
 
-// stillServing returns the operations that take `health_all_down refuse` back out of a plan where it would
-// refuse everybody, and the seed lacks it too.
-func (f State) stillServing(plan *config.Plan, seed *state.View) (ops []state.Op) {
-	for _, op := range plan.Implied {
+// stopsASite reports whether an implied operation must be withheld from a stored service.
+func (f State) stopsASite(op state.Op) bool { return f.refusesAll(op) || f.excludesAServer(op) }
+
+// stillWithheld returns the operations that take those defaults back out of a plan which the seed lacks
+// although no line said so. It does not ask the verdicts again, in which a new server counts as passing.
+// Since the seed lacks such a default, a line that states it is a change, even at a start.
+func (f State) stillWithheld(plan *config.Plan, seed *state.View) (ops []state.Op) {
+	for _, op := range cmp.Or(f.LastLines, plan.Mentioned).NewDefaults(seed, seed, &plan.Local) {
 		set := op.(state.Set)
-		if last := seed.Service(set.Service); f.refusesAll(op) && last != nil && last.Health.AllDown == state.AllDownServe {
-			set.Value = last.Get(set.Option)
+		mayWait := set.Option == state.OptHealthAllDown || set.Option == state.OptSinglePrimary
+		waits := seed.Level() >= ownDefaults.Level || f.stopsASite(op)
+		if mayWait && waits && slices.Contains(plan.Implied, op) {
+			set.Value = seed.Service(set.Service).Get(set.Option)
 			ops = append(ops, set)
 		}
 	}
 	return ops
 }
 
+// A LastCheck reports whether this node's last check of the server in a slot has passed, and whether there was one.
+type LastCheck func(service string, slot int) (passed, known bool)
+
+// hasPassed reports whether a server of s that takes new clients has passed its check. The state alone
+// cannot tell, since a server that has never been checked is not down either.
+func hasPassed(s *state.Service, lastCheck LastCheck) bool {
+	for slot, v := range s.Servers {
+		if passed, _ := lastCheck(s.Name, slot); passed && v.State == state.Ready && v.Down.Since == 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // DueDefaults returns the operations that give `health_all_down refuse` to the services that have waited for
 // a check to pass; none if there are no such services. lines are those of the files.
-func (f State) DueDefaults(lines *config.Mentioned, l *config.Local) ([]state.Op, error) {
+func (f State) DueDefaults(lines *config.Mentioned, l *config.Local, lastCheck LastCheck) ([]state.Op, error) {
 	// With the settings as their own seed, this finds candidates without decoding the real one.
 	due := slices.DeleteFunc(lines.NewDefaults(f.View, f.View, l), func(op state.Op) bool {
 		set := op.(state.Set)
-		return set.Option != state.OptHealthAllDown || passing(f.View.Service(set.Service)) == 0
+		return set.Option != state.OptHealthAllDown || !hasPassed(f.View.Service(set.Service), lastCheck)
 	})
 	if len(due) == 0 {
 		return nil, nil

@@ -24,10 +24,12 @@ func (n *node) verdicts(reasons ...string) {
 
 func (n *node) health() state.Health { return n.machine.View().Service("").Health }
 
+// applyDue runs the job that ends the wait, on a node that has checked the first two servers.
 func (n *node) applyDue(text string) {
 	n.t.Helper()
+	lastCheck := func(_ string, slot int) (passed, known bool) { return slot < 2, slot < 2 }
 	in := n.input(text)
-	ops, err := in.DueDefaults(in.Plan.Mentioned, &in.Plan.Local)
+	ops, err := in.DueDefaults(in.Plan.Mentioned, &in.Plan.Local, lastCheck)
 	n.must(err)
 	n.apply(ops...)
 }
@@ -48,6 +50,12 @@ func TestAStoredServiceServesUntilACheckHasPassed(t *testing.T) {
 	n.reload(site + "timeout 9")
 	n.applyDue(site)
 	want("while all are down", state.AllDownServe)
+	const grown = site + "server c 10.0.0.3:6379\n"
+	n.reload(grown)
+	n.reload(grown)
+	n.applyDue(grown)
+	want("beside a server that is not checked yet", state.AllDownServe)
+	n.reload(site)
 
 	n.verdicts("refused", "")
 	n.applyDue(site + "health_all_down serve")
@@ -80,6 +88,25 @@ func TestAStoredServiceGetsSinglePrimaryUnlessTwoPass(t *testing.T) {
 		if lacking := in.Plan.Mentioned.LackingSinglePrimary(in.View, &in.Plan.Local); len(lacking) > 0 {
 			t.Errorf("got the undecided services %q in spite of a line", lacking)
 		}
+		n.reload(site + "single_primary") // without NewLines, as at a start
+		if !n.health().SinglePrimary {
+			t.Errorf("beside %q: the line single_primary has no effect", second)
+		}
+	}
+}
+
+func TestADeletedLineIsNoWithheldDefault(t *testing.T) {
+	const site = twoServers + "health redis primary\n"
+	const lines = "no single_primary\nhealth_all_down serve"
+	n := started(t, config.Local{DataDir: "data"}, site+lines)
+	last := n.input(site + lines).Plan.Mentioned
+	in := n.input(site)
+	in.LastLines = last
+	ops, err := Ops(t.Context(), in)
+	n.must(err)
+	n.apply(ops...)
+	if got := n.health(); !got.SinglePrimary || got.AllDown != state.AllDownRefuse {
+		t.Errorf("got %+v, want both defaults", got)
 	}
 }
 

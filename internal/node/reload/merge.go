@@ -16,6 +16,8 @@ type State struct {
 	View *state.View
 	// NewLines are the settings that the files did not mention when they were last read, if that is known.
 	NewLines []state.Set
+	// LastLines are the lines of the files when they were last read; nil if that is unknown.
+	LastLines *config.Mentioned
 	// LastImpliedHash is config.Plan.ImpliedHash of the files when they were last read, if that is known.
 	LastImpliedHash []string
 }

@@ -18,10 +18,8 @@ func (f State) NewDefaults(lines *config.Mentioned, l *config.Local) ([]state.Op
 	if err != nil || len(f.View.Seed) == 0 || seed.Level() >= ownDefaults.Level {
 		return nil, err
 	}
-	ops := slices.DeleteFunc(lines.NewDefaults(f.View, seed, l), f.refusesAll)
-	// The seed gets single_primary in any case. Its lack then stays through all merges, as a command's would.
-	ops = slices.DeleteFunc(ops, f.excludesAServer)
-	inSeed := slices.DeleteFunc(lines.NewDefaults(seed, seed, l), f.refusesAll)
+	ops := slices.DeleteFunc(lines.NewDefaults(f.View, seed, l), f.stopsASite)
+	inSeed := slices.DeleteFunc(lines.NewDefaults(seed, seed, l), f.stopsASite)
 	return withSeed(ops, seed, append(inSeed, ownDefaults))
 }
 

@@ -15,7 +15,7 @@ func (f State) wanted(plan *config.Plan, seed *state.View) (*state.View, error) 
 	for _, limit := range plan.DefaultLimits {
 		ops = append(ops, limit)
 	}
-	ops = slices.Concat(ops, plan.DefaultWeights(), f.stillServing(plan, seed))
+	ops = slices.Concat(ops, plan.DefaultWeights(), f.stillWithheld(plan, seed))
 	if level := f.level(); level < state.NewestLevel {
 		ops = slices.Concat(ops, plan.BeyondLevel(level), plan.Mentioned.EditionOps(plan.View, seed))
 	}
