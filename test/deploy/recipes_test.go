@@ -268,9 +268,11 @@ func TestRecipeForPatroni(t *testing.T) {
 		s.startServer(self(t), "status", "10.0.1."+n+":8008", s.workDir("patroni"+n))
 	}
 	third := s.startServer(self(t), "status", "10.0.1.3:8008", s.workDir("patroni3"))
+	thirdsPort := s.startServer(self(t), "serve", "10.0.1.3:5432")
 	s.shell("touch patroni1/primary patroni2/replica patroni3/replica")
 	s.startWithoutWarnings()
-	third.Kill()                                                                   // it has no database
+	third.Kill() // it has no database
+	thirdsPort.Kill()
 	s.holder(s.nodes...).says("state failed", "service", "primary", "server", "1") // until then it may get clients
 
 	psql := func(port, query string) []string {

@@ -61,6 +61,7 @@ func TestAPresumedReplicaIsANote(t *testing.T) {
 	var roles [2]atomic.Value
 	for i, role := range []string{"/primary", "/replica"} {
 		roles[i].Store(role)
+		d.backend(i)
 		webServer(t, d.block.Addr(11+i, 8008), nil, func(r *http.Request) int {
 			if roles[i].Load() == r.URL.Path {
 				return http.StatusOK
@@ -69,7 +70,7 @@ func TestAPresumedReplicaIsANote(t *testing.T) {
 		})
 	}
 	const servers = "; health_port 8008; server db1 {a}; server db2 {b}; "
-	d.startWithLines("web " + web + "; defaults; health_interval 0.2; health_timeout 9; health_all_down refuse; " +
+	d.startWithLines("web " + web + "; defaults; health_interval 0.2; health_timeout 9; " +
 		"service rw; listen {listen}; single_primary; health http /primary?secret" + servers + "service ro; listen {c}; health http /replica" + servers)
 	waits := func(command string, succeeds bool) {
 		t.Helper()
@@ -110,7 +111,7 @@ func TestAPrimaryHidesNoOtherProgramOnItsMachine(t *testing.T) {
 	webServer(t, d.backendAddr(0), nil, nil)
 	webServer(t, d.block.Addr(11, 8008), nil, func(*http.Request) int { return http.StatusServiceUnavailable })
 	d.startWithLines("service db; listen {listen}; health http /primary; server m {a}; service web; listen {c}; health http /; server m " + d.block.Addr(11, 8008))
-	d.awaitProblems("web checks_ignored", "web server_down 0")
+	d.awaitProblems("web no_server", "web server_down 0")
 }
 
 func TestCertificatesThatChecksSee(t *testing.T) {

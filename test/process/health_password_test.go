@@ -25,11 +25,11 @@ func TestPasswordOfHealthChecks(t *testing.T) {
 	d := place(t)
 	d.up(redis, "127.0.0.2:"+port)
 	secret, data := filepath.Join(d.dir, "password"), filepath.Join(d.dir, "data")
-	text := fmt.Sprintf("listen %s\ndata_dir %s\nhealth redis primary\nhealth_password_file password\nhealth_interval 0.05\nserver 0 address 127.0.0.1 port %s\n", d.block.Listen(), data, port)
+	text := fmt.Sprintf("listen %s\ndata_dir %s\nhealth redis primary\nno single_primary\nhealth_password_file password\nhealth_interval 0.05\nserver 0 address 127.0.0.1 port %s\n", d.block.Listen(), data, port)
 	conf := rig.WriteFile(t, d.dir, "conf", text)
 	check := rig.Start(t, d.dir, rig.Pen(t), "--check", "-F", conf)
 	check.Wait(rig.Patience)
-	contains(t, "--check", check.Stdout()+check.Stderr(), "conf:4", "error", secret)
+	contains(t, "--check", check.Stdout()+check.Stderr(), "conf:5", "error", secret)
 
 	if err := os.WriteFile(secret, []byte(password+"\n"), 0o600); err != nil {
 		t.Fatal(err)

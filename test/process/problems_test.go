@@ -96,7 +96,7 @@ func TestIgnoredChecksAreNoOutage(t *testing.T) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	}
-	d, web := withServers(t, "health http /health\n", unwell, unwell)
+	d, web := withServers(t, "health http /health\nhealth_all_down serve\n", unwell, unwell)
 	listedEverywhere(t, d, web, facts.ChecksIgnored, facts.Warning, "all servers fail their health checks; clients are sent to them anyway")
 	if got := d.get(); got != http.StatusOK {
 		t.Errorf("a client gets %d", got)

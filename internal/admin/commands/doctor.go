@@ -22,7 +22,7 @@ func (h *Handler) examine(ctx context.Context, r request) error {
 	}
 	report.Notes = slices.Concat(
 		report.Notes,
-		primaryNotes(n.Services, h.State.View()),
+		primaryNotes(n.Services, h.State.View(), h.Local()),
 		serviceNotes(n.Services, h.State.View()),
 	)
 	if h.Local().ReliesOnOneGateway() {

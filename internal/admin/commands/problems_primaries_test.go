@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pen/internal/admin/facts"
+	"pen/internal/config"
 	"pen/state"
 )
 
@@ -26,7 +27,10 @@ func TestTwoPrimariesAreANoteOrAProblem(t *testing.T) {
 		m, s := state.New(), serviceOf(isUp, tt.second)
 		m.Apply(state.Command{Ops: []state.Op{state.Set{Option: state.OptHealth, Value: state.Text(tt.check)}}})
 		s.Name, s.SinglePrimary = state.DefaultService, tt.single
-		notes := primaryNotes([]facts.Service{s}, m.View())
+		notes := primaryNotes([]facts.Service{s}, m.View(), &config.Local{Membership: config.Membership{Cluster: "shop"}})
+		if alone := primaryNotes([]facts.Service{s}, m.View(), &config.Local{}); len(alone) > 0 {
+			t.Errorf("%+v: got the notes %q on a standalone node", tt, alone)
+		}
 		problem := slices.ContainsFunc(serviceProblems(&s), func(p facts.Problem) bool { return p.Kind == facts.TwoPrimaries })
 		if (len(notes) > 0) != tt.note || problem != tt.problem {
 			t.Errorf("%+v: got notes %q and problem %v", tt, notes, problem)

@@ -28,9 +28,9 @@ const (
 	clientsRefuse = "are refused"
 )
 
-// whenAllDown returns what happens to clients when all servers fail their checks. The likely cause is
-// then the check itself or a shared dependency, not each server. So the checks are ignored, unless an
-// emergency server is available, only a primary should pass the check, or health_all_down is refuse.
+// whenAllDown returns what happens to clients when all servers fail their checks. The checks are
+// ignored, unless an emergency server is available, only a primary should pass the check, or
+// health_all_down is refuse, which the configuration implies for a service with a check.
 func (cfg *serviceConfig) whenAllDown(now state.Time) string {
 	switch {
 	case cfg.hasEmergency(now):
