@@ -54,7 +54,7 @@ var incidents = []incident{
 		repair: func(s *incidentSite) { s.write("www.pem", issue(s.t, s.root, siteName, oneYear).withKey()) },
 	},
 	{
-		name: "a server's name has a new address", lines: "timeout 1; health tcp; server web1 app.example.test:9001",
+		name: "a server's name has a new address", lines: "timeout 1; no resolve; health tcp; server web1 app.example.test:9001",
 		before: movingServer, after: func(s *incidentSite) { s.names.Say(s.block.Host(11)) }, cause: "app.example.test has the new address",
 	},
 	{
