@@ -63,12 +63,12 @@ func TestRealProxies(t *testing.T) {
 func TestRunContinuesAfterAFailedCase(t *testing.T) {
 	rig.NeedRoot(t)
 	empty := t.TempDir()
-	page := filepath.Join(empty, "page")
+	page := filepath.Join(empty, "docs", "page")
 	err := run(t.Context(), []string{"-bin", empty, "-results", empty, "-page", page, "-run=trip|pair"}, io.Discard, io.Discard)
 	if err == nil || !strings.Contains(err.Error(), "trip has no result\npair has no result") {
 		t.Errorf("got %v, want both cases named", err)
 	}
-	if text, _ := os.ReadFile(page); !strings.Contains(string(text), "| TCP round trip | **failed** |") {
+	if text, _ := os.ReadFile(filepath.Join(empty, "bench", "RESULTS.md")); !strings.Contains(string(text), "| TCP round trip | **failed** |") {
 		t.Errorf("the page does not show the failure:\n%s", text)
 	}
 }

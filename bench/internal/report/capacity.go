@@ -99,7 +99,7 @@ func (r Result) capacityCells(format func(rate float64) string) string {
 	}
 	c := r.capacity()
 	rates := r.byKind(func(i int) float64 { return 1 / c.value(i) }, slices.Max, format)
-	return fmt.Sprintf("%s | %v %s", rates, c.ratio(c.cheapestPeer()).inverse(), c.verdict())
+	return fmt.Sprintf("%v %s | %s", c.ratio(c.cheapestPeer()).inverse(), c.verdict(), rates)
 }
 
 // Moves returns the cells with the moves of each cluster's address. They are shown even if the case
@@ -115,7 +115,7 @@ func (p page) Moves(name string) string {
 		}
 		return moves
 	}
-	return r.byKind(total, slices.Max, wholeNumber) + noCells(1)
+	return "- | " + r.byKind(total, slices.Max, wholeNumber)
 }
 
 // Admitted returns the cells with the percentage of new clients that were served in an overload.

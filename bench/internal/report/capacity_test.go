@@ -45,8 +45,8 @@ func TestProofThatTheProxyWasTheLimit(t *testing.T) {
 
 func TestCapacityIsComparedWithTheFastestRival(t *testing.T) {
 	for want, p := range map[string]page{
-		"45,000 | 36,000 | 900 | 1.25 (1.25-1.25) ahead": capacityOf(turnAt(45_000), turnAt(20_000), turnAt(36_000), turnAt(904)),
-		"1,200 | 2,500 | - | 0.50 (0.50-0.50) behind":    capacityOf(turnAt(1234), turnAt(2468), turnAt(100)),
+		"1.25 (1.25-1.25) ahead | 45,000 | 36,000 | 900": capacityOf(turnAt(45_000), turnAt(20_000), turnAt(36_000), turnAt(904)),
+		"0.50 (0.50-0.50) behind | 1,200 | 2,500 | -":    capacityOf(turnAt(1234), turnAt(2468), turnAt(100)),
 	} {
 		if got := p.Capacity("case"); got != want {
 			t.Errorf("got %s, want %s", got, want)
@@ -55,7 +55,7 @@ func TestCapacityIsComparedWithTheFastestRival(t *testing.T) {
 }
 
 func TestThroughputInGbit(t *testing.T) {
-	const want = "8.4 | 4.2 | - | 2.00 (2.00-2.00) ahead"
+	const want = "2.00 (2.00-2.00) ahead | 8.4 | 4.2 | -"
 	if got := capacityOf(turnAt(1000), turnAt(500)).Throughput("case"); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -71,7 +71,7 @@ func TestOneFlawedTurnOfARivalLeavesNoResult(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{p.Capacity("case"), excuse + " | - | - | -"},
 		{p.Waited("case"), excuse + " | - | -"},
-		{p.Moves("case"), "0 | 2 | - | -"},
+		{p.Moves("case"), "- | 0 | 2 | -"},
 		{p.Capacity("other"), missing + " | - | - | -"},
 		{p.Moves("other"), missing + " | - | - | -"},
 	} {

@@ -20,14 +20,14 @@ var pageTemplate = template.Must(template.New("page").Parse(pageText))
 // missing stands on the page for a figure that a failed case has not delivered.
 const missing = "**failed**"
 
-// WritePage writes the page and its chart even if figures are missing. It marks those, and returns
-// an error. It keeps the file's section on short faults, which test/parity/clusters measures.
+// WritePage writes the page, its details and its chart even if figures are missing. It marks those, and
+// returns an error. It keeps the section on short faults, which test/parity/clusters measures.
 func WritePage(file string, results []Result) error {
-	old, err := os.ReadFile(file)
+	old, err := readPublished(file)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	text, err := render(results, section(string(old), "Short faults"))
+	text, err := render(results, section(old, "Short faults"))
 	if err != nil {
 		return err
 	}

@@ -3,8 +3,6 @@ package report
 import (
 	"math"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -116,14 +114,17 @@ func TestPageFromSavedResults(t *testing.T) {
 		}
 		results[i] = store.Load(r.Case)
 	}
-	file := filepath.Join(t.TempDir(), "page")
-	if err := os.WriteFile(file, []byte("# Old\n\n## Short faults\n\n| kept |\n\n## Outdated\n"), 0o644); err != nil {
+	file := newPage(t)
+	if err := writeFile(beside(file, detailsFile), "# Old\n\n## Short faults\n\n| kept |\n\n## Outdated\n"); err != nil {
 		t.Fatal(err)
 	}
 	if err := WritePage(file, results); err == nil {
 		t.Error("got no error for the missing figures")
 	}
-	text, _ := os.ReadFile(file)
+	if manual := read(t, file); !strings.Contains(manual, "## Capacity") || strings.Contains(manual, "| TCP round trip") {
+		t.Errorf("want the capacity without the details in:\n%s", manual)
+	}
+	text := readReport(t, file)
 	for _, want := range []string{
 		"| TCP round trip | 20 | 0.50 (0.50-0.50) ahead | nginx 3 | 0.25 haproxy | | TCP connection",
 		"| quiet site, % of a core | 10.00 (0.00) | 20.00 (0.00) | | quiet site",
@@ -132,7 +133,7 @@ func TestPageFromSavedResults(t *testing.T) {
 		"| DNS query | **failed** |",
 		"Exceptions: `http` is from a separate run on 2030-01-02; a failed round of `http` was repeated.",
 	} {
-		if !strings.Contains(strings.ReplaceAll(string(text), "\n", " "), want) {
+		if !strings.Contains(strings.ReplaceAll(text, "\n", " "), want) {
 			t.Errorf("no %q in:\n%s", want, text)
 		}
 	}

@@ -21,16 +21,31 @@ func read(t *testing.T, file string) string {
 	return string(text)
 }
 
+func readReport(t *testing.T, file string) string {
+	t.Helper()
+	text, err := readPublished(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+// newPage returns the name of a page whose details are in the test's directory too.
+func newPage(t *testing.T) string {
+	t.Helper()
+	return filepath.Join(t.TempDir(), "docs", filepath.Base(publishedPage))
+}
+
 func TestThePublishedSummaryAndChartFollowTheTables(t *testing.T) {
-	fresh := filepath.Join(t.TempDir(), filepath.Base(publishedPage))
+	fresh := newPage(t)
 	if *update {
 		fresh = publishedPage
 	}
-	if err := publish(fresh, read(t, publishedPage)); err != nil {
+	if err := publish(fresh, readReport(t, publishedPage)); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{filepath.Base(publishedPage), chartFile} {
-		if read(t, filepath.Join(filepath.Dir(publishedPage), name)) != read(t, filepath.Join(filepath.Dir(fresh), name)) {
+	for _, name := range []string{filepath.Base(publishedPage), detailsFile, chartFile} {
+		if read(t, beside(publishedPage, name)) != read(t, beside(fresh, name)) {
 			t.Errorf("docs/%s is stale; run go test ./bench/internal/report -update", name)
 		}
 	}

@@ -3,7 +3,6 @@ package report
 import (
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -21,7 +20,7 @@ var (
 // UpdatePage replaces the rows of a page that the results fill completely, and marks them. The summary
 // and the chart follow the new rows. All other rows stay, and so does the rest of the text.
 func UpdatePage(file string, results []Result) error {
-	old, err := os.ReadFile(file)
+	old, err := readPublished(file)
 	if err != nil {
 		return err
 	}
@@ -29,9 +28,9 @@ func UpdatePage(file string, results []Result) error {
 	if err != nil {
 		return err
 	}
-	number := lastRun(string(old)) + 1
-	text := replaceRows(string(old), measuredRows(rendered), number)
-	if text == string(old) {
+	number := lastRun(old) + 1
+	text := replaceRows(old, measuredRows(rendered), number)
+	if text == old {
 		return errors.New("these cases fill no row of " + file)
 	}
 	text = strings.Replace(text, "\n## ", "\n"+wrap(page(results).describeRun(number))+"\n\n## ", 1)

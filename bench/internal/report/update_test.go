@@ -1,15 +1,13 @@
 package report
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 )
 
 func TestUpdateReplacesOnlyTheMeasuredRows(t *testing.T) {
-	file, peers := filepath.Join(t.TempDir(), "page"), [2]float64{4, 2}
+	file, peers := newPage(t), [2]float64{4, 2}
 	_ = WritePage(file, []Result{resultOf("trip", peers), resultOf("trip-own", peers)}) // the other rows have failed
 	update := func(day int, name string, wants ...string) string {
 		t.Helper()
@@ -18,13 +16,13 @@ func TestUpdateReplacesOnlyTheMeasuredRows(t *testing.T) {
 		if err := UpdatePage(file, []Result{r, {Case: "trip", Error: "lost"}}); err != nil {
 			t.Fatal(err)
 		}
-		text, _ := os.ReadFile(file)
+		text := readReport(t, file)
 		for _, want := range append(wants, "| TCP round trip | 20 | 0.50 ") {
-			if !strings.Contains(string(text), want) {
+			if !strings.Contains(text, want) {
 				t.Errorf("no %q in:\n%s", want, text)
 			}
 		}
-		return string(text)
+		return text
 	}
 	update(2, "trip-own", "| TCP round trip (run 2) | 20 | 0.20 ", `Rows marked "run 2" were measured on 2030-01-02`)
 	update(3, "site", "| a whole site (run 3) | 20 | 0.20 | 0.12 |\n", "site takes 0.20 times", `"run 2" were`, `"run 3" were measured on 2030-01-03`)
@@ -51,7 +49,7 @@ func TestARunNamesOnlyTheVersionsThatItHasRecorded(t *testing.T) {
 // UpdatePage finds a row by its place, so the page must have the tables of the template.
 func TestThePublishedPageHasTheRowsOfTheTemplate(t *testing.T) {
 	has := map[rowKey]bool{}
-	eachLine(read(t, publishedPage), func(_ string, key rowKey, isRow bool) { has[key] = has[key] || isRow })
+	eachLine(readReport(t, publishedPage), func(_ string, key rowKey, isRow bool) { has[key] = has[key] || isRow })
 	blank, err := render(page{{}}, "")
 	if err != nil {
 		t.Fatal(err)

@@ -14,9 +14,9 @@ import (
 	"pen/test/rig"
 )
 
-var tableRounds = flag.Int("table", 0, "measure the short faults of docs/benchmarks.md in this many rounds, and write their rows there")
+var tableRounds = flag.Int("table", 0, "measure the short faults of bench/RESULTS.md in this many rounds, and write their rows there")
 
-const benchmarksPage = "../../../docs/benchmarks.md"
+const benchmarksPage = "../../../bench/RESULTS.md"
 
 var tableRows = regexp.MustCompile(`(?s)\n## Short faults\n.*?\n((?:\|[^\n]*\n)+)`)
 
