@@ -16,6 +16,9 @@ func (s *Service) OpenableLists() []List {
 		if r.Kind == RestrictACL {
 			all = append(all, r.List())
 		}
+		if r.When.Client != "" {
+			all = append(all, r.When.List())
+		}
 	}
 	for i := range s.Servers {
 		all = append(all, s.Servers[i].ACL)

@@ -110,9 +110,18 @@ var anyOp = rapid.OneOf(
 			{Kind: RestrictRate, Value: "1/2 count"},
 			{Kind: RestrictBasic, Value: "/users"},
 			{Kind: RestrictForward, Value: "web", URI: "/", Headers: "A B"},
-			{Kind: RestrictForward + 1},
+			{Kind: RestrictBearer, Value: "/keys"},
+			{Kind: RestrictBearer + 1},
 		}).Draw(t, "restriction")
 		r.Path = rapid.SampledFrom([]string{"", "/a", "/*.b", "a"}).Draw(t, "path")
+		r.When = rapid.SampledFrom([]Clause{
+			{},
+			{},
+			{Unless: true, Condition: Condition{Methods: "GET PUT"}},
+			{Unless: true, Condition: Condition{Methods: "PUT HEAD GET"}},
+			{Client: "office"},
+			{Condition: Condition{Header: "Via"}, File: "/texts"},
+		}).Draw(t, "clause")
 		return SetRestriction{Rule: r, Remove: rapid.Bool().Draw(t, "remove")}
 	}),
 	op(func(t *rapid.T) RemoveNamedACL { return RemoveNamedACL{anyListName.Draw(t, "list")} }),
