@@ -10,7 +10,5 @@
 //
 // How both versions run together in a cluster is tested in test/cluster.
 //
-// After a release, set rig.LastRelease, delete testdata/names.txt, list the new samples, and run:
-//
-//	go test ./test/released -run 'SamplesOpen|DocumentedNames' -update
+// RELEASING.md says what to record after a release.
 package released
