@@ -158,8 +158,9 @@ func (w *world) tryRevisions() {
 	}
 	w.restart(0)
 	w.replies("revisions show 5", "# the shop\n", "timeout 9\n")
-	w.replies("servers", "state maint")
 	w.works("revert")
+	w.replies("servers", "state maint")
+	w.works("server 0 state ready")
 	w.replies("diff", "no difference")
 
 	w.writeFile("stored_config")

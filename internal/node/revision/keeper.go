@@ -41,6 +41,7 @@ type Keeper struct {
 
 type opened struct {
 	id    string
+	key   []byte // the encrypted key that was last found readable
 	files *state.Files
 }
 
@@ -100,13 +101,27 @@ func (k *Keeper) open(history []state.Revision) (*state.Files, error) {
 	found := opened{id: r.ID}
 	if i := slices.IndexFunc(k.opened, func(o opened) bool { return o.id == r.ID }); i >= 0 {
 		found = k.opened[i]
+		// A backup's copy of the revision may be readable where the state's is not.
+		if !bytes.Equal(found.key, r.Key) && !k.canUnseal(r) {
+			return nil, unreadable(r, errOtherKey)
+		}
 		k.opened = slices.Delete(k.opened, i, i+1)
 	} else if err := k.decrypt(r, &found.files); err != nil {
-		return nil, fmt.Errorf("revision %d cannot be read: %w", r.Number, err)
+		return nil, unreadable(r, err)
 	}
+	found.key = r.Key
 	k.complete(history, found.files)
 	k.opened = slices.Insert(k.opened[:min(len(k.opened), maxOpened-1)], 0, found)
 	return found.files, nil
+}
+
+func unreadable(r state.Revision, err error) error {
+	return fmt.Errorf("revision %d cannot be read: %w", r.Number, err)
+}
+
+func (k *Keeper) canUnseal(r state.Revision) bool {
+	key, _ := k.Keys.Unseal(r.Key)
+	return key != nil
 }
 
 var errOtherKey = errors.New("it is encrypted with another cluster key: restart pen with that as the second line of cluster_key, or run penctl apply")
