@@ -86,6 +86,7 @@ var anyOp = rapid.OneOf(
 		return SetRoute{
 			Pattern: patterns.Draw(t, "pattern"), To: rapid.SampledFrom([]string{"", "web", "mail", "no name"}).Draw(t, "to"), Strip: rapid.Bool().Draw(t, "strip"),
 			Prefix: rapid.SampledFrom([]string{"", "", "/a", "/a/"}).Draw(t, "prefix"), NoCase: rapid.Bool().Draw(t, "nocase"),
+			Passthrough: rapid.IntRange(0, 3).Draw(t, "passthrough") == 0,
 		}
 	}),
 	op(func(t *rapid.T) SetHeader {

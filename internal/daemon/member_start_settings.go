@@ -102,7 +102,7 @@ func (m *member) seedCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if need := state.RequiredLevel(c.Ops); need > into.View.Level() { // the previous release could not start with this file
+	if need := into.View.LevelFor(c.Ops); need > into.View.Level() { // the previous release could not start with this file
 		raise = append([]state.Op{state.SetLevel{Level: need}}, into.View.KeepTunnels()...)
 	}
 	c.Ops = slices.Concat(raise, c.Ops)

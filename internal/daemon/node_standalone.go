@@ -100,7 +100,8 @@ func (n standaloneNode) record(ctx context.Context, c state.Command) (state.Resu
 // withLevel raises the level when a command needs or asks for that. A new state begins at the newest level,
 // since no older program will have to read it.
 func (n standaloneNode) withLevel(c state.Command) (state.Command, error) {
-	now, need := n.View(), state.RequiredLevel(c.Ops)
+	now := n.View()
+	need := now.LevelFor(c.Ops)
 	if now.Index == 0 || slices.Contains(c.Ops, state.Op(state.SetLevel{Level: state.NewestLevel})) {
 		need = state.NewestLevel
 	}
