@@ -58,6 +58,16 @@ linters:
             - {pkg: crypto/tls, desc: backend knows no protocol}
             - {pkg: golang.org/x/net, desc: backend knows no protocol}
             - {pkg: golang.org/x/sys, desc: sockets belong to the engines}
+        policy:
+          files: ["**/proxy/internal/policy/*.go", "!$test"]
+          list-mode: lax
+          allow: [net/http, net/netip, pen/internal/base, pen/internal/health, pen/proxy/internal/acl, pen/proxy/internal/acme, pen/proxy/internal/backend, pen/proxy/internal/clientlimit, pen/proxy/internal/cookie, pen/proxy/internal/divert, pen/proxy/internal/forwardauth, pen/proxy/internal/hashkey, pen/proxy/internal/htpasswd, pen/proxy/internal/http1, pen/proxy/internal/pathmatch, pen/proxy/internal/route, pen/proxy/internal/tally, pen/state]
+          deny:
+            - {pkg: pen, desc: policy knows no event loop and no socket}
+            - {pkg: net, desc: sockets belong to the event loops}
+            - {pkg: os, desc: a decision runs in an event loop and must not block}
+            - {pkg: syscall, desc: sockets belong to the event loops}
+            - {pkg: golang.org/x/sys, desc: sockets belong to the event loops}
         cluster:
           files: ["**/cluster/*.go", "**/cluster/internal/**/*.go", "!**/test/**", "!$test"]
           list-mode: lax

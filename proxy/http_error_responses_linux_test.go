@@ -10,6 +10,7 @@ import (
 
 	"pen/proxy/internal/acme"
 	"pen/proxy/internal/certs/certtest"
+	"pen/proxy/internal/policy"
 	"pen/state"
 )
 
@@ -50,8 +51,8 @@ func TestErrorPageInsteadOfTheText(t *testing.T) {
 		page := strings.Repeat("<p>back soon</p>", maxErrorPage/16)
 		file := certtest.WriteFile(t, t.TempDir(), "503.html", []byte(page))
 		s.set(state.OptErrorPage, state.Text(file))
-		if _, body := s.lastAnswer(requestFor("x/")); body != serversAway.Body {
-			t.Errorf("a page that this node's own file has not named: %.40q, want %q", body, serversAway.Body)
+		if _, body := s.lastAnswer(requestFor("x/")); body != policy.Unavailable.Body {
+			t.Errorf("a page that this node's own file has not named: %.40q, want %q", body, policy.Unavailable.Body)
 		}
 		s.setLocal(Local{PublicFiles: []string{file}})
 		if head, body := s.lastAnswer(requestFor("x/")); !strings.HasPrefix(head, "HTTP/1.1 503 ") || !strings.Contains(head, "text/html") || body != page {

@@ -1,6 +1,9 @@
 package proxy
 
 import (
+	"net/http"
+
+	"pen/proxy/internal/http1"
 	"pen/proxy/internal/tally"
 	"pen/state"
 )
@@ -28,4 +31,23 @@ func (p *Proxy) Responses(service string) map[int]ResponseCounts {
 		}
 	}
 	return all
+}
+
+// omitUnusedBodyMax removes the counters of body_max from st if f has no limit and has refused no body.
+func (f *frontend) omitUnusedBodyMax(st *ServiceStats) {
+	reason := http1.FaultBodySize.String()
+	if f.settings.Load().HTTP.BodyMax == 0 && st.Refused[reason] == 0 {
+		delete(st.Refused, reason)
+		delete(st.HTTP.OwnResponses, http.StatusRequestEntityTooLarge)
+	}
+}
+
+// requestRateStats adds the counters of request_rate to st.
+func (f *frontend) requestRateStats(st *ServiceStats) {
+	excess, forgotten, limited := f.policy.RateStats()
+	st.HTTP.OverRate = excess
+	st.ForgottenClients += forgotten
+	if limited {
+		st.Refused[RequestRate.String()] = f.rejected[RequestRate-firstRejection].Load()
+	}
 }

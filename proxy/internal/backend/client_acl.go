@@ -61,6 +61,13 @@ func (s *Service) HasPermitEntry(list state.List, addr netip.Addr) bool {
 	return s.config.Load().acls.HasPermitEntry(list, inet.Canonical(addr))
 }
 
+// IsExempt reports whether a client is exempt from the per-client limits, as is one without an IP
+// address.
+func (s *Service) IsExempt(client netip.Addr) bool {
+	exempt := s.Spec().ClientLimits.Exempt
+	return !client.IsValid() || (!exempt.None() && s.Permits(exempt, client))
+}
+
 // CountDenied counts the refusal of a client that is DeniedByACL, and a hit for the deciding entry.
 func (s *Service) CountDenied(client netip.Addr) {
 	s.config.Load().admitByClientACL(inet.Canonical(client))

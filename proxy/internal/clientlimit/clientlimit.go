@@ -80,6 +80,15 @@ func (t *Table) Fits(ipv4, ipv6, conns int) bool {
 	return t.ipv4 == ipv4 && t.ipv6 == ipv6 && t.sets >= setsFor(conns)
 }
 
+// Name formats the prefix under which addr is counted, without the length if it is a single address.
+func (t *Table) Name(addr netip.Addr) string {
+	p := t.Client(addr)
+	if p.IsSingleIP() {
+		return p.Addr().String()
+	}
+	return p.String()
+}
+
 // Client returns the prefix under which addr is counted.
 func (t *Table) Client(addr netip.Addr) netip.Prefix {
 	length := t.ipv6

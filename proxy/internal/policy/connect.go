@@ -1,4 +1,4 @@
-package proxy
+package policy
 
 import (
 	"bytes"
@@ -24,7 +24,14 @@ var (
 
 func isConnect(head []byte) bool { return bytes.HasPrefix(head, []byte(http.MethodConnect+" ")) }
 
-// takesTunnels reports whether f's servers may get a CONNECT that has come in at entry.
-func (f *frontend) takesTunnels(entry *frontend) bool {
-	return f.settings.Load().HTTP.Connect == state.ConnectOn || (f == entry && f.tunnelsUnasked.Load())
+// checkConnect refuses a CONNECT that the target's servers may not get.
+func (q *inquiry) checkConnect() {
+	if q.isAnswered() || !isConnect(q.Head) {
+		return
+	}
+	to := &q.target
+	if to.spec.HTTP.Connect != state.ConnectOn && (to.service != q.Entry || !to.tunnelsUnasked) {
+		q.answer(to.service, TunnelRefused, noTunnels)
+		q.Err = errNoTunnels
+	}
 }

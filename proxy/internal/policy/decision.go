@@ -1,0 +1,87 @@
+package policy
+
+import (
+	"cmp"
+
+	"pen/proxy/internal/cookie"
+	"pen/proxy/internal/http1"
+)
+
+// Decision is what has been decided about a client's latest request. One Decision serves all requests
+// of a connection or stream; its zero value is ready for the first.
+type Decision struct {
+	Destination
+	Cookies *cookie.Table // the service's cookies for choosing a server; nil: it has none
+
+	overRate *Destination // the refusal of a request that exceeds a rate limit; nil: it exceeds none
+	rated    bool         // limitRate has counted the request, see Commit
+	private  bool         // a cache in front must not show the response to other clients
+	naming   naming
+
+	Keyed bool // the service chooses the server by a hash of part of the request
+
+	// Preference is what the request says about its server. With Cookies, that is the server which its
+	// cookie names, or state.None. If Keyed is set, it is the result of hashkey.Of.
+	Preference int32
+}
+
+// Destination is where a request goes: to a service's servers, or, if Service is nil, pen answers it
+// itself.
+type Destination struct {
+	Service  *Service
+	Answerer *Service        // the service whose settings give pen's response; nil: the entry
+	Response *http1.Response // pen's response; nil for an ACME challenge that has yet to be looked up
+	Err      error           // why pen answers the request itself, in detail, for the log; may be nil
+	User     string          // the user whom a remembered password has authenticated
+	Reason   Reason          // why pen answers the request itself
+
+	diverted bool         // a `divert` line has chosen the target
+	strip    int32        // how many leading bytes of the path the server does not get
+	path     string       // the path that the server gets instead of the client's; empty: no change
+	auth     *pendingAuth // the checks that may still refuse the request; nil: none
+}
+
+// Reason says why pen answers a request itself.
+type Reason uint8
+
+// The reasons. The zero value means that the request goes to a server.
+const (
+	ACMEChallenge Reason = iota + 1 // the request is for a challenge of ACME
+	AuthFailed                      // an auth check has no verdict
+	BadRequest                      // the host or the path has no clear meaning
+	Banned                          // the client is banned
+	BodyTooLarge                    // the body exceeds body_max
+	ClientDenied                    // client_acl denies the client
+	Maintenance                     // the entry or the target is in maintenance
+	Misdirected                     // the request needs another connection
+	Misnamed                        // the header of client_from is malformed
+	NoRoute                         // no service takes the request
+	NoServer                        // the target of a `divert` line is missing
+	PathDenied                      // a `path` line refuses the request
+	Redirected                      // `redirect` answers
+	RequestRate                     // the client exceeds a request rate
+	Responded                       // `respond` answers
+	TunnelRefused                   // CONNECT is for a service without http_connect
+	Unauthorized                    // an auth check refuses the request
+	Reasons                         // the size of an array that is indexed by Reason
+)
+
+// Commit notes that the request will not be decided again, so that the next call of Decide counts
+// towards the request rates.
+func (d *Decision) Commit() {
+	d.rated = false
+	d.overRate = nil
+}
+
+// Target returns the service that gets or answers a request which has come in at entry.
+func (d *Destination) Target(entry *Service) *Service { return cmp.Or(d.Service, d.Answerer, entry) }
+
+func (d *Destination) isAnswered() bool { return d.Service == nil }
+
+// showsSite reports whether d gives the client content of the service, rather than an error, an ACME
+// challenge or a redirect to HTTPS. A password must not be asked for before that redirect.
+func (d *Destination) showsSite() bool {
+	return d.Service != nil ||
+		d.Reason == Responded ||
+		(d.Reason == Redirected && d.Answerer.backend.Spec().HTTP.RedirectPort == 0)
+}
