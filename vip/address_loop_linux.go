@@ -62,7 +62,7 @@ func (v *VIP) addressStep(event bool) time.Duration {
 	rest := v.checkDuration*checkPauseFactor - now.Sub(v.seenAt)
 	if hold != v.holding ||
 		v.wantedMetric(hold) != v.look.routeMetric ||
-		v.diversionIsOver() ||
+		v.deflectionIsOver() ||
 		!now.Before(v.nextCheck) ||
 		(v.checkRequested && rest <= 0) {
 		v.check(hold)
@@ -180,7 +180,7 @@ type addressLook struct {
 	failedAdds  []netip.Addr // virtual addresses that could not be added, or given a host route
 	routeMetric uint32       // metric of the host routes that may be in the kernel; 0: none
 	// up means that at least one virtual address is present, and that only those in failedAdds are
-	// missing; an address in plan.Diverted counts as present. upWhenRead is the value of up at the
+	// missing; an address in plan.Deflected counts as present. upWhenRead is the value of up at the
 	// last check that could read the kernel's state.
 	up, upWhenRead bool
 	added          bool // an address was added and must be announced
@@ -216,7 +216,7 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 	if !hold {
 		clear(v.additions)
 	}
-	finishDiversion := v.reconcileDiversion(hold, links, have)
+	finishDeflection := v.reconcileDeflection(hold, links, have)
 	p := v.planAddresses(links, have, hold)
 	errs := []error{routesErr}
 	removed := routesErr == nil
@@ -258,10 +258,10 @@ func (v *VIP) reconcile(hold bool, before addressLook) (addressLook, error) {
 			}
 		}
 	}
-	for _, a := range p.Diverted {
+	for _, a := range p.Deflected {
 		v.keepSubnetRoute(a, have)
 	}
-	errs = append(errs, finishDiversion())
+	errs = append(errs, finishDeflection())
 	if metric != 0 {
 		errs = append(errs, v.putRoutes(&look, metric))
 	}

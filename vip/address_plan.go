@@ -77,7 +77,7 @@ type plan struct {
 	Renew  []linkAddr   // present addresses whose lifetime needs renewal
 	Lost   []target     // targets whose interface does not exist at the moment
 
-	Diverted []linkAddr // IPv6 addresses that a draining node uses, but keeps off their interface
+	Deflected []linkAddr // IPv6 addresses that a draining node uses, but keeps off their interface
 }
 
 // A linkAddr is an address and the interface for it, which exists.

@@ -15,7 +15,7 @@ func (v *VIP) onFrame(on string, frame []byte, arrived time.Time) {
 		return
 	}
 	v.onClaim(on, m, arrived)
-	if v.diversion.isAskedByHolder(m) && !v.diversion.needed.Swap(true) {
+	if v.deflection.isAskedByHolder(m) && !v.deflection.needed.Swap(true) {
 		v.wakeAddresses.Send()
 	}
 }

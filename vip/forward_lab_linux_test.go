@@ -54,8 +54,8 @@ func (o drainOrder) carryOut(ctx context.Context, v *VIP) (a drainAnswer, err er
 		err = v.Settle(o.Node, o.Ports, o.Add)
 	case "RefuseNew":
 		v.RefuseNew()
-	case "Divert":
-		v.Divert(o.Add)
+	case "Deflect":
+		v.Deflect(o.Add)
 	case "EndSettling":
 		err = v.EndSettling()
 	default:

@@ -247,7 +247,7 @@ func goTo(chain string) []expr.Any {
 }
 
 // A ruleGroup numbers an nftables chain and its sets: those of one draining node, of one call of
-// Settle, or of the connections that a diversion keeps on this node.
+// Settle, or of the connections that a deflection keeps on this node.
 type ruleGroup int
 
 func (g ruleGroup) chain() string            { return fmt.Sprintf("chain_%d", g) }

@@ -101,7 +101,7 @@ func TestOrphanedRoutesAreRemoved(t *testing.T) {
 			}
 			a.inside(func() { must(t, putMarkedRoute(placement{addr: netip.MustParseAddr("192.0.2.5"), index: 1})) })
 			clean(a)
-			a.awaitNoDiversion()
+			a.awaitNoDeflection()
 			a.routes("192.0.2.2/32 112 16777212", "192.0.2.3/32 4 16777212", "192.0.2.4/32 112 0", "2001:db8::4/128 112 1024")
 		})
 	}

@@ -110,7 +110,7 @@ func requestRules(p placement) (rules []neighbourRule) {
 }
 
 // probeFromOutside turns the ARP requests for a subnet into probes, if their sender is outside it.
-// While a draining node routes a virtual address to the holder (see Divert), the kernel does not use
+// While a draining node routes a virtual address to the holder (see Deflect), the kernel does not use
 // that address as the sender, so requestRules miss these requests.
 func probeFromOutside(subnet netip.Prefix) []expr.Any {
 	network, mask, first := expr.PayloadBaseNetworkHeader, net.CIDRMask(subnet.Bits(), 32), subnet.Addr().AsSlice()

@@ -29,7 +29,7 @@ func everyTable(t *testing.T) (a, b *host, kept []pair) {
 	b.forwardTo(a)
 	b.call(drainOrder{Call: "Settle", Node: a.name(), Ports: []Port{{Addr: vip4, Port: 1}, {Addr: vip6, Port: 1}}})
 	a.moveTo(b, 2, drainAddrs...)
-	a.divert()
+	a.deflect()
 	return a, b, kept
 }
 

@@ -51,10 +51,10 @@ func (v *VIP) addSubnetRoute(to linkAddr, have []kernelAddr) error {
 
 // keepSubnetRoute is addSubnetRoute with a warning for an error.
 func (v *VIP) keepSubnetRoute(to linkAddr, have []kernelAddr) {
-	// While a draining node routes an IPv4 virtual address to the holder (see Divert), the address has
+	// While a draining node routes an IPv4 virtual address to the holder (see Deflect), the address has
 	// no route in the local table. The kernel then refuses to renew a route with that source, but
 	// keeps it, so the error is harmless.
-	if err := v.addSubnetRoute(to, have); err != nil && (to.Addr.Is6() || v.diversion.stage.Load() == nil) {
+	if err := v.addSubnetRoute(to, have); err != nil && (to.Addr.Is6() || v.deflection.stage.Load() == nil) {
 		v.log.Warn("clients in the subnet of the address may get no answers", "vip", to.Addr, "err", err)
 	}
 }

@@ -39,7 +39,7 @@ type VIP struct {
 
 	placements atomic.Pointer[[]placement] // replaced only by addressLoop
 	forwarder  forwarder
-	diversion  diversion
+	deflection deflection
 	reach      reach
 	kernelPath atomic.Pointer[KernelPath]
 	conntrack  conntrackQueue
@@ -268,8 +268,8 @@ func (v *VIP) Run(ctx context.Context) error {
 
 	v.forwarder.open(v.table)
 	defer v.forwarder.close()
-	v.diversion.open(v.table)
-	defer v.diversion.close()
+	v.deflection.open(v.table)
+	defer v.deflection.close()
 	v.renewalSocket = openRenewalSocket()
 	defer v.renewalSocket.close()
 	v.guard.slowToClose = v.renewalSocket.file

@@ -44,7 +44,7 @@ func (m *member) newDrainer(announcer holder.Announcer, managementPorts func() [
 	}
 	if m.local.Load().Announce.ByARP() {
 		c.Kernel, _ = announcer.(drain.Kernel)
-		c.Diverter, _ = announcer.(drain.Diverter)
+		c.Deflector, _ = announcer.(drain.Deflector)
 	}
 	d := drain.New(c)
 	m.records.Subscribe(records.Draining, d.Receiver())

@@ -17,14 +17,14 @@ import (
 	"pen/vip"
 )
 
-// Config is what a Drainer works with. Only Kernel and Diverter may be nil.
+// Config is what a Drainer works with. Only Kernel and Deflector may be nil.
 type Config struct {
-	Self     cluster.ID
-	Kernel   Kernel // nil: the addresses are not on a segment that the nodes share
-	Diverter Diverter
-	Traffic  Traffic
-	Table    Table
-	Report   Report
+	Self      cluster.ID
+	Kernel    Kernel // nil: the addresses are not on a segment that the nodes share
+	Deflector Deflector
+	Traffic   Traffic
+	Table     Table
+	Report    Report
 	// Call sends a request to another node's Drainer.Answer.
 	Call func(ctx context.Context, peer cluster.ID, request []byte) ([]byte, error)
 	// Leader returns the node that leads, or the zero ID.
@@ -66,10 +66,10 @@ type Kernel interface {
 	EndSettling() error
 }
 
-// A Diverter sends the new connections of clients on or behind this node to the holder. See vip.VIP.
-type Diverter interface {
+// A Deflector sends the new connections of clients on or behind this node to the holder. See vip.VIP.
+type Deflector interface {
 	RefuseNew()
-	Divert(keep []inet.Flow)
+	Deflect(keep []inet.Flow)
 }
 
 // Traffic is what a Drainer needs of proxy.Proxy.

@@ -212,8 +212,8 @@ func (d *Drainer) began(ctx context.Context, left int, err error) bool {
 func (d *Drainer) begin(ctx context.Context) (left int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.finalListTime(len(d.list.published)))
 	defer cancel()
-	if d.cfg.Diverter != nil {
-		d.cfg.Diverter.RefuseNew()
+	if d.cfg.Deflector != nil {
+		d.cfg.Deflector.RefuseNew()
 	}
 	d.cfg.Traffic.SetMode(proxy.Draining)
 	if left, err = d.list.refresh(); err != nil || left == 0 {
@@ -244,8 +244,8 @@ func (d *Drainer) Serve(ctx context.Context, allow func(until time.Time)) {
 	if d.list.late {
 		renewing.Go(func() { d.cfg.Traffic.ProbeClients(ctx) })
 	}
-	if d.cfg.Diverter != nil {
-		d.cfg.Diverter.Divert(slices.Collect(maps.Keys(d.list.published)))
+	if d.cfg.Deflector != nil {
+		d.cfg.Deflector.Deflect(slices.Collect(maps.Keys(d.list.published)))
 	}
 	why := d.follow(ctx)
 	switch left := d.Status().Left; {

@@ -43,8 +43,8 @@ func (d *Drainer) Rejoin(ctx context.Context) bool {
 func (d *Drainer) rejoin(ctx context.Context, holder cluster.ID) (left int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.silenceLimit())
 	defer cancel()
-	if d.cfg.Diverter != nil {
-		d.cfg.Diverter.RefuseNew()
+	if d.cfg.Deflector != nil {
+		d.cfg.Deflector.RefuseNew()
 	}
 	d.cfg.Traffic.Rejoin()
 	if err := d.awaitState(ctx, holder); err != nil {

@@ -30,7 +30,7 @@ func (t ownedTable) addTalkingRules(a netip.Addr) {
 
 // isNeeded reports whether this drain has to change the routing. Once true, it stays so until the next
 // drain.
-func (d *diversion) isNeeded(s *diversionStage, links []link, have []kernelAddr) bool {
+func (d *deflection) isNeeded(s *deflectionStage, links []link, have []kernelAddr) bool {
 	four, six := slices.ContainsFunc(s.addrs, netip.Addr.Is4), slices.ContainsFunc(s.addrs, netip.Addr.Is6)
 	forwards := func(l link) bool { return (four && l.Forwards) || (six && l.Router) }
 	d.own.Store(&have)
@@ -41,7 +41,7 @@ func (d *diversion) isNeeded(s *diversionStage, links []link, have []kernelAddr)
 }
 
 // hasTalked reports whether talkingSet has TCP or UDP, or cannot be read.
-func (d *diversion) hasTalked() bool {
+func (d *deflection) hasTalked() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.stage.Load() != nil && slices.ContainsFunc(talkingProtocols, func(p byte) bool {
@@ -61,7 +61,7 @@ func hasSocketTo(addrs []netip.Addr) (found bool) {
 // isAskedByHolder reports whether the holder is asking for this draining node's MAC, with a virtual
 // address as the sender. The kernel does not answer while that address is local here, so no packet
 // would reach talkingSet.
-func (d *diversion) isAskedByHolder(m neigh.Message) bool {
+func (d *deflection) isAskedByHolder(m neigh.Message) bool {
 	s, own := d.stage.Load(), d.own.Load()
 	return s != nil && own != nil && !m.Reply && slices.Contains(s.addrs, m.Sender) &&
 		slices.ContainsFunc(*own, func(k kernelAddr) bool { return k.Prefix.Addr() == m.Target && !k.isOurs() })

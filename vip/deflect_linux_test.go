@@ -44,13 +44,13 @@ func (h *host) masqueraded() *host {
 // beginDrain makes the calls of a drain.
 func (h *host) beginDrain() {
 	h.call(drainOrder{Call: "RefuseNew"})
-	h.call(drainOrder{Call: "Divert", Add: h.flows()})
+	h.call(drainOrder{Call: "Deflect", Add: h.flows()})
 }
 
 // talk makes the node a client of a virtual address.
 func (h *host) talk() { h.asClient().dial("udp", vip4).Write([]byte{1}) }
 
-func (h *host) divert() {
+func (h *host) deflect() {
 	h.beginDrain()
 	h.talk()
 	h.awaitLocal(false, drainAddrs...)
@@ -66,9 +66,9 @@ func (h *host) awaitLocal(want bool, addrs ...netip.Addr) {
 	}
 }
 
-func (h *host) awaitNoDiversion() {
+func (h *host) awaitNoDeflection() {
 	h.t.Helper()
-	eventually(h.t, "no trace of the diversion", func() bool {
+	eventually(h.t, "no trace of the deflection", func() bool {
 		text := h.run("sh", "-c", "ip rule; ip -6 rule; ip route show table all; nft list tables")
 		return !strings.Contains(text, strconv.Itoa(keptTable)) && !strings.Contains(text, ".draining")
 	})
@@ -80,19 +80,19 @@ func TestClientsOnADrainingNodeReachTheHolder(t *testing.T) {
 	kept := append(old.connectAll(drainAddrs), old.connectFrom(drainAddrs, a, k)...)
 	b.forwardTo(a)
 	a.moveTo(b, 2, drainAddrs...)
-	a.divert()
+	a.deflect()
 	for _, p := range kept { // the client speaks first, so only the list can have kept it
 		must(t, carry(p.client, p.server, 1))
 	}
-	diverted := next.connectFrom(drainAddrs, a, k)
-	mustAllWork(t, kept, diverted)
+	deflected := next.connectFrom(drainAddrs, a, k)
+	mustAllWork(t, kept, deflected)
 
 	t.Log("a late grant")
 	a.do(line{Do: "want", Want: Desired{Hold: true, Term: 2}})
 	a.until("clean", clean)
-	mustAllWork(t, diverted)
+	mustAllWork(t, deflected)
 	a.drain(2)
-	mustAllWork(t, kept, diverted)
+	mustAllWork(t, kept, deflected)
 
 	t.Log("a reload adds an address")
 	added := netip.MustParseAddr("10.9.0.102")
@@ -105,8 +105,8 @@ func TestClientsOnADrainingNodeReachTheHolder(t *testing.T) {
 
 	t.Log("the drain ends")
 	a.do(line{Do: "want", Want: Desired{Term: 2}})
-	a.awaitNoDiversion()
-	mustAllWork(t, diverted)
+	a.awaitNoDeflection()
+	mustAllWork(t, deflected)
 }
 
 func TestAForeignMarkDoesNotKeepAClient(t *testing.T) {
@@ -119,7 +119,7 @@ func TestAForeignMarkDoesNotKeepAClient(t *testing.T) {
 	mustAllWork(t, b.serve().connectFrom(drainAddrs, k))
 }
 
-func TestADivertingNodeFindsItsNeighbours(t *testing.T) {
+func TestADeflectingNodeFindsItsNeighbours(t *testing.T) {
 	for name, vip := range map[string]string{"no address in the subnet": "10.8.0.100/24", "no link-local address": "fd00:9::100/64"} {
 		t.Run(name, func(t *testing.T) {
 			l, addr := newLab(t), netip.MustParsePrefix(vip).Addr()
@@ -162,15 +162,15 @@ func TestAServerOnADrainingNodeAnswersTheHolder(t *testing.T) {
 	}
 }
 
-func TestADiversionEndsWhenTheAddressesReturn(t *testing.T) {
+func TestADeflectionEndsWhenTheAddressesReturn(t *testing.T) {
 	_, a, b := twoNodes(t)
 	old := a.serve()
 	kept := old.connectAll(drainAddrs)
 	b.forwardTo(a)
 	a.moveTo(b, 2, drainAddrs...)
-	a.divert()
+	a.deflect()
 	b.moveTo(a, 3, drainAddrs...)
-	a.awaitNoDiversion()
+	a.awaitNoDeflection()
 	mustAllWork(t, kept, old.connectAll(drainAddrs), old.connectFrom(drainAddrs, a))
 	if s := a.until("held", held); s.Readded > 0 {
 		t.Errorf("%d addresses count as removed by others", s.Readded)
@@ -181,9 +181,9 @@ func TestADiversionEndsWhenTheAddressesReturn(t *testing.T) {
 	a.awaitLocal(false, drainAddrs...)
 
 	t.Log("the guard cleans up")
-	b.divert()
+	b.deflect()
 	b.signal(syscall.SIGKILL)
-	b.awaitNoDiversion()
+	b.awaitNoDeflection()
 }
 
 func TestAPlainNodeDrainsWithItsRoutingAsItIs(t *testing.T) {
@@ -202,7 +202,7 @@ func TestAPlainNodeDrainsWithItsRoutingAsItIs(t *testing.T) {
 	}
 }
 
-func TestARecentClientIsDivertedBeforeItSends(t *testing.T) {
+func TestARecentClientIsDeflectedBeforeItSends(t *testing.T) {
 	_, a, b := twoNodes(t)
 	a.serve().connectFrom(drainAddrs[:1], a)
 	a.moveTo(b, 2, drainAddrs...)
@@ -216,11 +216,11 @@ func TestRulesThatAreAddedInADrainKeepTheirOrder(t *testing.T) {
 	kept := a.serve().connectAll(drainAddrs)
 	b.forwardTo(a)
 	a.moveTo(b, 2, drainAddrs...)
-	a.divert()
+	a.deflect()
 	a.run("sh", "-ec", `for ip in "ip -4" "ip -6"; do $ip rule add not fwmark 51820 table 51820
 		$ip rule add table main suppress_prefixlength 0; $ip route add blackhole default table 51820; done`)
 	mustAllWork(t, kept)
 	a.do(line{Do: "want", Want: Desired{Term: 2}})
-	a.awaitNoDiversion()
+	a.awaitNoDeflection()
 	a.run("ip", "route", "get", here4.Addr().String())
 }

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The nftables table of a diversion, for IPv4. "An address" is a virtual address, and "the mark" is the
+// The nftables table of a deflection, for IPv4. "An address" is a virtual address, and "the mark" is the
 // bit keptMark of the packet mark.
 //
 //	chain arriving { hook prerouting; to an address: goto classify }
@@ -32,8 +32,8 @@ const (
 	markPriority, unmarkPriority = 500, -500
 )
 
-// addDiversionTable queues the diversion's table with its sets and chains.
-func (t ownedTable) addDiversionTable() {
+// addDeflectionTable queues the deflection's table with its sets and chains.
+func (t ownedTable) addDeflectionTable() {
 	t.create()
 	t.addBaseChain(arrivingChain, "filter", unix.NF_INET_PRE_ROUTING, markPriority, "")
 	t.addBaseChain(leavingChain, "route", unix.NF_INET_LOCAL_OUT, markPriority, "")
@@ -52,9 +52,9 @@ func (t ownedTable) addDiversionTable() {
 	t.addRule(keptFlows.chain(), setKeptMark(keptMark))
 }
 
-// setDiversionRules queues the replacement of the diversion's rules that depend on the addresses
+// setDeflectionRules queues the replacement of the deflection's rules that depend on the addresses
 // and on whether all kept flows are known.
-func (t ownedTable) setDiversionRules(s *diversionStage) {
+func (t ownedTable) setDeflectionRules(s *deflectionStage) {
 	for _, chain := range []string{arrivingChain, leavingChain, deliveredChain, classifyChain, admitChain} {
 		t.flushChain(chain)
 	}

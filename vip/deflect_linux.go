@@ -16,39 +16,39 @@ import (
 
 // RefuseNew is the first step of a drain, once the successor holds the addresses: this node drops
 // the SYNs of new TCP connections to them, except those that the holder has forwarded or that come
-// from a virtual address. A client repeats its SYN, which after Divert reaches the holder. The effect
-// of RefuseNew and Divert ends when Desired has another term, has Answer, or lacks Hold.
+// from a virtual address. A client repeats its SYN, which after Deflect reaches the holder. The effect
+// of RefuseNew and Deflect ends when Desired has another term, has Answer, or lacks Hold.
 func (v *VIP) RefuseNew() {
 	w, _ := v.currentDesired()
-	v.warnUndiverted(v.diversion.begin(w.Term, v.set.Load().addrs))
+	v.warnUndeflected(v.deflection.begin(w.Term, v.set.Load().addrs))
 }
 
-// Divert makes this node route packets for the addresses as a standby does, so that its programs, its
+// Deflect makes this node route packets for the addresses as a standby does, so that its programs, its
 // containers and the clients that it routes reach the holder. The flows in keep stay on this node, and
 // so do those in which the node has sent a packet from an address since RefuseNew. The routing changes
 // only if the node has IP forwarding on, or once it talks to a virtual address, see isNeeded. A
 // failure is logged, and does not affect the flows that stay.
-func (v *VIP) Divert(keep []inet.Flow) {
+func (v *VIP) Deflect(keep []inet.Flow) {
 	if hasSocketTo(v.set.Load().addrs) {
-		v.diversion.needed.Store(true)
+		v.deflection.needed.Store(true)
 	}
-	v.warnUndiverted(v.diversion.complete(keep))
+	v.warnUndeflected(v.deflection.complete(keep))
 	v.wakeAddresses.Send()
 }
 
-func (v *VIP) warnUndiverted(err error) {
+func (v *VIP) warnUndeflected(err error) {
 	if err != nil {
 		v.log.Warn("clients on or behind this node cannot reach the holder until the drain ends; that needs Linux 5.13 and policy routing", "err", err)
 	}
 }
 
-// A diversion makes a draining node route packets for the virtual addresses to the holder, except
+// A deflection makes a draining node route packets for the virtual addresses to the holder, except
 // in the flows that it still serves. It keeps the nftables table that sets keptMark on the packets
 // of these flows.
-type diversion struct {
-	stage  atomic.Pointer[diversionStage] // nil: there is no diversion table; replaced under mu
-	needed atomic.Bool                    // this drain has to change the routing, see isNeeded
-	own    atomic.Pointer[[]kernelAddr]   // the machine's addresses, as of the last isNeeded
+type deflection struct {
+	stage  atomic.Pointer[deflectionStage] // nil: there is no deflection table; replaced under mu
+	needed atomic.Bool                     // this drain has to change the routing, see isNeeded
+	own    atomic.Pointer[[]kernelAddr]    // the machine's addresses, as of the last isNeeded
 
 	mu    sync.Mutex // guards table, and is held over transactions to order them
 	table ownedTable // has a name only while Run is running; the socket is opened when needed
@@ -59,20 +59,20 @@ type diversion struct {
 	failures logLimiter
 }
 
-// A diversionStage describes the content of a diversion's nftables table. It is immutable.
-type diversionStage struct {
+// A deflectionStage describes the content of a deflection's nftables table. It is immutable.
+type deflectionStage struct {
 	term     uint64
 	addrs    []netip.Addr
-	complete bool // the diversion table lists all flows that the draining node still serves
+	complete bool // the deflection table lists all flows that the draining node still serves
 }
 
 // outdated reports whether s belongs to a drain that is over according to w. It is false for a nil
 // s, which means that there is no table.
-func (s *diversionStage) outdated(w Desired) bool {
+func (s *deflectionStage) outdated(w Desired) bool {
 	return s != nil && (!w.Hold || w.Answer || w.Term != s.term)
 }
 
-func (d *diversion) begin(term uint64, addrs []netip.Addr) (err error) {
+func (d *deflection) begin(term uint64, addrs []netip.Addr) (err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.table.name == "" {
@@ -85,17 +85,17 @@ func (d *diversion) begin(term uint64, addrs []netip.Addr) (err error) {
 		}
 	}
 	d.needed.Store(false)
-	s := &diversionStage{term: term, addrs: addrs}
+	s := &deflectionStage{term: term, addrs: addrs}
 	return d.commit(s, d.table.transact(func() {
 		if d.stage.Load() != nil {
 			d.table.delete()
 		}
-		d.table.addDiversionTable()
-		d.table.setDiversionRules(s)
+		d.table.addDeflectionTable()
+		d.table.setDeflectionRules(s)
 	}))
 }
 
-func (d *diversion) complete(keep []inet.Flow) error {
+func (d *deflection) complete(keep []inet.Flow) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := d.stage.Load()
@@ -105,13 +105,13 @@ func (d *diversion) complete(keep []inet.Flow) error {
 	if err := d.table.changeFlows(unix.NFT_MSG_NEWSETELEM, keptFlows, keep); err != nil {
 		return d.commit(nil, err)
 	}
-	s = &diversionStage{term: s.term, addrs: s.addrs, complete: true}
-	return d.commit(s, d.table.transact(func() { d.table.setDiversionRules(s) }))
+	s = &deflectionStage{term: s.term, addrs: s.addrs, complete: true}
+	return d.commit(s, d.table.transact(func() { d.table.setDeflectionRules(s) }))
 }
 
-// advance takes the diversion's table from one stage to another, unless the stage has changed
+// advance takes the deflection's table from one stage to another, unless the stage has changed
 // meanwhile. If to is nil, it deletes the table.
-func (d *diversion) advance(from, to *diversionStage) error {
+func (d *deflection) advance(from, to *deflectionStage) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
@@ -120,12 +120,12 @@ func (d *diversion) advance(from, to *diversionStage) error {
 	case to == nil:
 		return d.commit(nil, d.table.transact(d.table.delete))
 	}
-	return d.commit(to, d.table.transact(func() { d.table.setDiversionRules(to) }))
+	return d.commit(to, d.table.transact(func() { d.table.setDeflectionRules(to) }))
 }
 
 // commit records the outcome of a transaction. After an error it closes the socket, which deletes
 // the owned table.
-func (d *diversion) commit(s *diversionStage, err error) error {
+func (d *deflection) commit(s *deflectionStage, err error) error {
 	if err != nil {
 		d.disconnect()
 		return fmt.Errorf("change nftables table %s: %w", d.table.name, err)
@@ -134,7 +134,7 @@ func (d *diversion) commit(s *diversionStage, err error) error {
 	return nil
 }
 
-func (d *diversion) disconnect() {
+func (d *deflection) disconnect() {
 	if d.table.nftSocket != nil {
 		d.table.close()
 	}
@@ -142,8 +142,8 @@ func (d *diversion) disconnect() {
 	d.stage.Store(nil)
 }
 
-// open enables the diversion, and names its table after the fence's table.
-func (d *diversion) open(fence string) {
+// open enables the deflection, and names its table after the fence's table.
+func (d *deflection) open(fence string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.table.name = fence + drainingSuffix
@@ -151,31 +151,31 @@ func (d *diversion) open(fence string) {
 	d.removed = map[netip.Addr]bool{}
 }
 
-// close deletes the diversion's table, and makes later attempts to create it fail.
-func (d *diversion) close() {
+// close deletes the deflection's table, and makes later attempts to create it fail.
+func (d *deflection) close() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.disconnect()
 	d.table.name = ""
 }
 
-// covers reports whether the address is diverted: only packets with keptMark are delivered here.
-func (d *diversion) covers(a netip.Addr) bool {
+// covers reports whether the address is deflected: only packets with keptMark are delivered here.
+func (d *deflection) covers(a netip.Addr) bool {
 	return slices.ContainsFunc(d.routed, func(p placement) bool { return p.addr == a })
 }
 
-// diversionIsOver reports whether addressLoop has a diversion to undo.
-func (v *VIP) diversionIsOver() bool {
-	s := v.diversion.stage.Load()
+// deflectionIsOver reports whether addressLoop has a deflection to undo.
+func (v *VIP) deflectionIsOver() bool {
+	s := v.deflection.stage.Load()
 	w, _ := v.currentDesired()
 	return s.outdated(w)
 }
 
-// reconcileDiversion brings the diversion's routes up to date. It is called before the addresses are
+// reconcileDeflection brings the deflection's routes up to date. It is called before the addresses are
 // changed, and the returned finish afterwards. That order leaves the connections that stay on this
 // node a local route throughout, and keeps the kernel from resetting those that go to the holder.
-func (v *VIP) reconcileDiversion(hold bool, links []link, have []kernelAddr) (finish func() error) {
-	d, set := &v.diversion, v.set.Load()
+func (v *VIP) reconcileDeflection(hold bool, links []link, have []kernelAddr) (finish func() error) {
+	d, set := &v.deflection, v.set.Load()
 	s, before := d.stage.Load(), d.routed
 	w, _ := v.currentDesired()
 	d.routed = nil
@@ -190,7 +190,7 @@ func (v *VIP) reconcileDiversion(hold bool, links []link, have []kernelAddr) (fi
 		}
 		for _, p := range before {
 			if !d.covers(p.addr) {
-				err = errors.Join(err, v.endDiversionOf(p, hold))
+				err = errors.Join(err, v.endDeflectionOf(p, hold))
 			}
 		}
 		if s.outdated(w) {
@@ -198,18 +198,18 @@ func (v *VIP) reconcileDiversion(hold bool, links []link, have []kernelAddr) (fi
 		}
 		if failed != nil {
 			if _, ok := d.failures.allow(time.Now()); ok {
-				v.warnUndiverted(failed)
+				v.warnUndeflected(failed)
 			}
 		}
 		return err
 	}
 }
 
-// route adapts the diversion's table to the current addresses. If the diversion is needed, it gives
+// route adapts the deflection's table to the current addresses. If the deflection is needed, it gives
 // each address a local route for packets with keptMark.
-func (d *diversion) route(s *diversionStage, set *addressSet, links []link, have []kernelAddr) (err error) {
+func (d *deflection) route(s *deflectionStage, set *addressSet, links []link, have []kernelAddr) (err error) {
 	if !slices.Equal(s.addrs, set.addrs) {
-		if err := d.advance(s, &diversionStage{term: s.term, addrs: set.addrs, complete: true}); err != nil {
+		if err := d.advance(s, &deflectionStage{term: s.term, addrs: set.addrs, complete: true}); err != nil {
 			return err
 		}
 	}
@@ -231,27 +231,27 @@ func (d *diversion) route(s *diversionStage, set *addressSet, links []link, have
 	return err
 }
 
-// endDiversionOf ends the diversion of one address, and restores its local route if the address is
+// endDeflectionOf ends the deflection of one address, and restores its local route if the address is
 // still held.
-func (v *VIP) endDiversionOf(p placement, hold bool) (err error) {
+func (v *VIP) endDeflectionOf(p placement, hold bool) (err error) {
 	_, present := v.additions[p.addr]
-	if hold && present && v.diversion.removed[p.addr] && restoreLocalRoute(p) != nil {
+	if hold && present && v.deflection.removed[p.addr] && restoreLocalRoute(p) != nil {
 		// The local route could not be restored, so remove the address. The next check adds it again,
 		// and the kernel then creates the route.
 		_, err = removeOwnAddresses([]netip.Addr{p.addr})
 	}
-	delete(v.diversion.removed, p.addr)
+	delete(v.deflection.removed, p.addr)
 	removeMarkedRoute(p.addr)
 	return err
 }
 
-// planAddresses is makePlan, except that a diverted IPv6 address leaves its interface. Otherwise the
+// planAddresses is makePlan, except that a deflected IPv6 address leaves its interface. Otherwise the
 // kernel would ignore the holder's advertisements for the address, and choose it as the source of
 // connections to the holder. Unlike in IPv4, sockets can send from an IPv6 address that is gone.
 func (v *VIP) planAddresses(links []link, have []kernelAddr, hold bool) plan {
 	var stay, leave []target
 	for _, t := range v.set.Load().targets {
-		if t.Addr.Is6() && v.diversion.covers(t.Addr) {
+		if t.Addr.Is6() && v.deflection.covers(t.Addr) {
 			leave = append(leave, t)
 			delete(v.additions, t.Addr)
 		} else {
@@ -260,6 +260,6 @@ func (v *VIP) planAddresses(links []link, have []kernelAddr, hold bool) plan {
 	}
 	p := makePlan(stay, links, have, hold)
 	p.Remove = append(p.Remove, makePlan(leave, links, have, false).Remove...)
-	p.Diverted = makePlan(leave, links, nil, true).Add
+	p.Deflected = makePlan(leave, links, nil, true).Add
 	return p
 }
