@@ -11,10 +11,10 @@
 // connection that the next holder does not inherit. `serve_standby` exempts clients from both, see
 // Mode.
 //
-// A connection is accepted, let in (admission.go), perhaps routed to another service (route.go),
-// and given a server (package backend). If the connect fails the server is marked and the next one
-// is tried. Then its bytes are relayed until both sides have ended (conn_end.go) or it is idle
-// (timeouts.go).
+// A connection is accepted, let in (admission.go), perhaps routed to another service or answered
+// (package policy), and given a server (package backend). If the connect fails the server is marked and
+// the next one is tried. Then its bytes are relayed until both sides have ended (conn_end.go) or it is
+// idle (timeouts.go).
 //
 // The package replicates nothing: settings, failure marks of servers and the affinity tables come from
 // package state, and the proxy's changes to them go back through Options.Propose.

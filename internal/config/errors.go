@@ -34,7 +34,9 @@ type Error struct {
 	Hint string // what was probably meant; may be empty
 	Err  error  // the underlying error; may be nil
 
-	foreign bool // What quotes the beginning of a line that resembles no statement
+	// foreign says that the line resembles no statement. What then quotes a file that may be no
+	// configuration at all, but a secret: see redactFileContent.
+	foreign bool
 }
 
 // Unwrap returns the underlying error.

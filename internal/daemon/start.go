@@ -70,7 +70,9 @@ func Run(ctx context.Context, c Config) error {
 		case !foreground && file.Stream:
 			return errPipeInBackground
 		case !foreground:
-			started() // the background process watches its own start
+			// From here on a signal must not force this process to exit, see watchStart. The background
+			// process does the start, and has a watch of its own.
+			started()
 			return background.Start(ctx)
 		}
 	}

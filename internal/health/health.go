@@ -133,7 +133,8 @@ func (c *Check) converse(ctx context.Context, s *Server, t talker) (*conn, error
 	return answers, err
 }
 
-// tryAgain is returned by a talker that wants another one to try, on a new connection.
+// tryAgain is the error with which a talker asks for the check to be repeated once, on a new connection
+// and by the embedded talker. The PostgreSQL check does so to fall back from TLS to plain text.
 type tryAgain struct{ talker }
 
 func (tryAgain) Error() string { return "try again" }

@@ -24,11 +24,11 @@ type Log struct {
 type Merge struct {
 	// Jitter is how far the clocks of pen and the servers may be apart.
 	Jitter time.Duration
-	// Whole compares with all of pen's log, whatever the time.
+	// Whole looks for a request in all of pen's log, not only within Jitter of its time.
 	Whole bool
-	// Shift is taken from the times of pen's log.
+	// Shift is subtracted from the times in pen's log.
 	Shift time.Duration
-	// Rejected is told of lines that are none of a web server's log; nil: nobody is.
+	// Rejected is called for each line of a web server's log that cannot be parsed. It may be nil.
 	Rejected func(name string, number int, line []byte)
 }
 
