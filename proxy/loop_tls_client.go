@@ -22,9 +22,7 @@ func (l *loop) beginClientHandshake(c *conn, store *certs.Store, addrs proxyprot
 		side: clientSide, timeout: l.engine.handshakeTime, socket: new(tlsSocket),
 		newConn: func(t *tlsTransport) *tls.Conn { return tls.Server(t, store.Config) },
 		done: func(c *conn, h *handshake, err error) {
-			if !h.isComputing {
-				c.frontend.noteOffer(store, h.offer, c.client, err)
-			}
+			c.frontend.noteOffer(store, h.offer, c.client, err)
 			switch {
 			case err != nil:
 				l.rejectHandshake(c, h.hello, err)

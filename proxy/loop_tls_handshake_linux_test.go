@@ -3,6 +3,7 @@ package proxy
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -11,10 +12,11 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"pen/proxy/internal/certs"
 	"pen/proxy/internal/certs/certtest"
 	"pen/proxy/internal/sock"
 	"pen/state"
@@ -27,24 +29,101 @@ func (s *testProxy) impatient() *testProxy {
 	return s
 }
 
-// withoutCPU takes the only turn for handshakes, until release is called.
+// inLoops runs f in every loop, once they have started.
+func (s *testProxy) inLoops(f func(*loop)) {
+	s.t.Helper()
+	eventually(s.t, "the loops run", func() bool { return len(s.engine.runningLoops()) > 0 })
+	s.engine.onAllLoops(f)
+}
+
+// withoutCPU gives all the time for handshakes to a step that always goes first, until release is called.
 func (s *testProxy) withoutCPU() (release func()) {
-	taken := make(chan struct{})
-	s.engine.handshakeQueue.add(&queuedStep{start: func() { close(taken) }}, true)
-	<-taken
-	release = sync.OnceFunc(s.engine.handshakeQueue.done)
+	var released atomic.Bool
+	s.inLoops(func(l *loop) {
+		q, h := &l.handshakeQueue, new(handshake)
+		h.step.handshake = h
+		h.resume = func() (pause, bool) {
+			if !released.Load() {
+				time.Sleep(5 * time.Millisecond)
+				q.ahead = 0
+				q.add(&h.step, true, l.now)
+				q.begun.MoveToFront(h.step.element)
+			}
+			return forCall, true
+		}
+		q.add(&h.step, true, l.now)
+	})
+	release = func() { released.Store(true) }
 	s.t.Cleanup(release)
 	return release
 }
 
+// awaitQueuedHandshakes waits until want handshakes of connections are queued.
 func (s *testProxy) awaitQueuedHandshakes(want int) {
 	s.t.Helper()
-	q := &s.engine.handshakeQueue
 	eventually(s.t, "handshakes wait for their turn", func() bool {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		return q.fresh.Len()+q.begun.Len() == want
+		var queued atomic.Int64
+		s.engine.onAllLoops(func(l *loop) {
+			for _, h := range l.handshakes {
+				if h.step.in != nil {
+					queued.Add(1)
+				}
+			}
+		})
+		return queued.Load() == int64(want)
 	})
+}
+
+func TestNewTLSClientsGetIntoALoopThatNeverRests(t *testing.T) {
+	s := newSafe(t, Options{Loops: 1}, startServer(t, loopback, echo))
+	var work func(*loop)
+	work = func(l *loop) {
+		if t.Context().Err() == nil {
+			time.Sleep(5 * time.Millisecond)
+			l.post(work)
+		}
+	}
+	s.inLoops(work)
+	for range 3 {
+		exchange(t, s.connect(s.client()), "hello")
+	}
+}
+
+func TestConnectedClientsDoNotWaitForQueuedHandshakes(t *testing.T) {
+	s := newSafe(t, Options{Loops: 1}, startServer(t, loopback, echo))
+	connected := s.connect(s.client())
+	s.withoutCPU()
+	go tls.Client(s.dial(), s.client()).Handshake()
+	s.awaitQueuedHandshakes(1)
+	exchange(t, connected, "hello")
+}
+
+// The call stands for a disk that has stalled.
+func TestABlockedHandshakeHoldsUpNobodyAndEndsWithItsClient(t *testing.T) {
+	s := newSafe(t, Options{Loops: 1}, startServer(t, loopback, echo))
+	blocked, canceled := make(chan struct{}), make(chan struct{})
+	s.inLoops(func(*loop) {
+		config := s.frontend("").tls.Load().Config
+		choose := config.GetConfigForClient
+		config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			config.GetConfigForClient = choose
+			if hello.Conn.(certs.Suspender).Aside(func(ctx context.Context) {
+				close(blocked)
+				<-ctx.Done()
+				close(canceled)
+			}) {
+				t.Error("the handshake goes on, although its client has left")
+			}
+			return nil, net.ErrClosed
+		}
+	})
+	bare := s.dial()
+	go tls.Client(bare, s.client()).Handshake()
+	<-blocked
+	exchange(t, s.connect(s.client()), "beside it")
+	bare.CloseWrite()
+	<-canceled
+	exchange(t, s.connect(s.client()), "after it")
 }
 
 func TestTLSClientsAreNotChargedForWaitingForPen(t *testing.T) {

@@ -23,6 +23,7 @@ func (l *loop) beginServerHandshake(c *conn, client *certs.Client) {
 		newConn: func(t *tlsTransport) *tls.Conn { return tls.Client(t, config) },
 		done:    l.onServerHandshakeDone,
 	}
+	client.AvoidBlocking(config, &h.socket.transport)
 	if clientHalf.is(isIdler) && !c.isQuery() {
 		h.socket.transport.unsent = localProxyHeader(settings.ProxyOut, proxyproto.Addrs{
 			Client: sock.LocalAddr(serverHalf.fd),

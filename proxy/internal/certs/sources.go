@@ -66,7 +66,7 @@ func namedSources(fsys files.Source, settings *state.TLS, name string) sources {
 // bundle is the parsed content of sources.
 type bundle struct {
 	certificate  tls.Certificate
-	authorities  *x509.CertPool // the CAs for client certificates; nil: the system's
+	authorities  *x509.CertPool // the CAs for client certificates
 	trust        [sha256.Size]byte
 	fromFallback bool    // the certificate's files could not be loaded, so sources.fallback is in use
 	warnings     []error // problems that do not keep the certificate from being served

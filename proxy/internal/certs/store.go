@@ -28,6 +28,7 @@ type Store struct {
 
 	main        *certList // the certificates of ssl_certificate; nil in a store from NewRejecting
 	certsByName cache
+	reads       blockingCalls // the handshakes that are reading certificate files
 	trust       clientTrust
 	issued      atomic.Pointer[issuedNames] // the certificates from ACME; nil: none
 	former      map[string]*tls.Certificate // the previous store's certificates, which may serve until ACME has issued new ones
@@ -67,6 +68,7 @@ func New(log *slog.Logger, sv *state.Service, keys *Tickets, previous *Store) (*
 // fall back to plain text.
 func NewRejecting(log *slog.Logger, sv *state.Service, keys *Tickets) *Store {
 	t := &Store{service: sv.Name, log: log, set: sv.TLS, fsys: files.From(sv.Files), keys: keys}
+	t.reads = make(blockingCalls, maxBlocked)
 	t.Config = t.baseConfig() // versions and ciphers decide which certificate suits a client
 	t.Config.GetConfigForClient = t.configForClient
 	return t

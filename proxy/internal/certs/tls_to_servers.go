@@ -6,6 +6,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
+	"runtime"
 
 	"pen/internal/base/ciphers"
 	"pen/proxy/internal/files"
@@ -17,6 +19,9 @@ type Client struct {
 	set      state.ServerTLS
 	roots    *x509.CertPool
 	sessions tls.ClientSessionCache
+	// systemCalls is set if the operating system verifies the certificates, for which it may read files
+	// and fetch intermediate certificates.
+	systemCalls blockingCalls
 }
 
 // NewClient returns a Client for the settings. Unless they turn verification off, it reads the CAs that
@@ -34,6 +39,9 @@ func NewClient(fsys files.Source, set state.ServerTLS) (*Client, error) {
 	// Package x509 accepts an empty pool, but every handshake would fail.
 	if c.roots.Equal(x509.NewCertPool()) {
 		return nil, fmt.Errorf("CA certificates for servers: %s has none; set ssl_servers_ca_file to a file with their CA certificate", cmp.Or(set.CAFile, "this system"))
+	}
+	if set.CAFile == "" && (runtime.GOOS == "windows" || runtime.GOOS == "darwin") {
+		c.systemCalls = make(blockingCalls, maxBlocked)
 	}
 	return c, nil
 }
@@ -79,6 +87,34 @@ func (c *Client) Config(host, address string, protocols []string) *tls.Config {
 		cfg.ClientSessionCache = serverSessions{c.sessions, address + " "}
 	}
 	return cfg
+}
+
+// AvoidBlocking changes cfg, a result of Config, for a handshake on conn: a verification that may block
+// runs outside the event loop.
+func (c *Client) AvoidBlocking(cfg *tls.Config, conn Suspender) {
+	if c.systemCalls == nil || cfg.ServerName == "" { // package tls refuses to verify without a name
+		return
+	}
+	cfg.InsecureSkipVerify = true // VerifyConnection takes over, also for a resumed session
+	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
+		var err error
+		if !c.systemCalls.run(conn, func() { err = verifyServer(cs.PeerCertificates, cfg) }) {
+			return net.ErrClosed
+		}
+		return err
+	}
+}
+
+// verifyServer verifies a server's chain, which is not empty, as package tls does.
+func verifyServer(chain []*x509.Certificate, cfg *tls.Config) error {
+	opts := x509.VerifyOptions{Roots: cfg.RootCAs, DNSName: cfg.ServerName, Intermediates: x509.NewCertPool()}
+	for _, c := range chain[1:] {
+		opts.Intermediates.AddCert(c)
+	}
+	if _, err := chain[0].Verify(opts); err != nil {
+		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+	}
+	return nil
 }
 
 // serverSessions separates the cached sessions of servers that share a name.
