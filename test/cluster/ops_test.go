@@ -81,7 +81,7 @@ func TestChangesAreKnownEverywhere(t *testing.T) {
 	s.refused(t, a, "nonsense", "cluster", "diff", b.Name)
 
 	s.refused(t, a, "", "service", "gone", "timeout", "3")
-	log := `(?s)state level \d+\n.* control unix uid 0 pid \d+ at ` + b.Addr.String() + `: timeout 7\n[^\n]*: server 1 max 9`
+	log := `(?s)state level \d+\b.* control unix uid 0 pid \d+ at ` + b.Addr.String() + `: timeout 7\n[^\n]*: server 1 max 9`
 	matches(t, "log", s.same(t, "cluster", "log"), log+"$")
 	s.ask(t, a, "cluster", "drain", b.Name)
 	s.ask(t, a, "cluster", "undrain", b.Name)

@@ -52,11 +52,11 @@ func TestCertbotHookOfTheManual(t *testing.T) {
 	shell("cp le/live/www.example.com/*.pem .; penctl apply site.conf")
 	www, shop := s.ca.Await(t, "www.example.com", nil), s.ca.Await(t, "shop.example.com", nil)
 
-	rig.WriteFile(t, s.dir, "site.conf", site+"timeout 77\n") // somebody is still editing it
+	rig.WriteFile(t, s.dir, "site.conf", site+"conn_max 77\n") // somebody is still editing it
 	shell("certbot renew --force-renewal --no-random-sleep-on-renew" + options)
 	www = s.ca.Await(t, "www.example.com", www)
 	s.ca.Await(t, "shop.example.com", shop)
-	shell("penctl apply site.conf >reply; cat reply; grep -q 'timeout 77' reply; grep -qx 'revision 5' reply")
+	shell("penctl apply site.conf >reply; cat reply; grep -q 'conn_max 77' reply; grep -qx 'revision 5' reply")
 	if !s.ca.Await(t, "www.example.com", nil).Equal(www) {
 		t.Error("apply has undone the renewal")
 	}

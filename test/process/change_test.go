@@ -152,7 +152,8 @@ func TestRevertAlone(t *testing.T) {
 		d.ask("blacklist 18")
 		d.ask("no server 1")
 		d.ask("acl 2 deny 10.0.0.0/8")
-		undone := "- acl 2 deny 10.0.0.0 255.0.0.0\n- blacklist 18\n+ blacklist 17\n+ server 1 acl 0 address localhost port 9 max 0 hard 0 weight 0 prio 0\n"
+		undone := "- acl 2 deny 10.0.0.0 255.0.0.0\n- blacklist 18\n+ blacklist 17\n- no resolve\n+ resolve 5\n" +
+			"+ server 1 acl 0 address localhost port 9 max 0 hard 0 weight 0 prio 0\n"
 		if got := d.ask(word + "revert check"); got != undone+"nothing was done\n" {
 			t.Errorf("%srevert check: %q", word, got)
 		}

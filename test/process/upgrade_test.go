@@ -361,11 +361,11 @@ func TestTakeoverOfAJail(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.control = filepath.Join(d.dir, "ctl")
-	args := d.expand([]string{"-f", "-C", "{control}", "-u", "nobody", "-j", jail, "-p", "/pid", "--health", "http /", "{listen}", "{a}"})
+	args := d.expand([]string{"-f", "-C", "{control}", "-u", "nobody", "-j", jail, "-p", "/pid", "-o", "timeout 7", "{listen}", "{a}"})
 	d.Process = rig.Start(t, d.dir, rig.Pen(t), args...)
 	d.answers()
 	first, kept := d.Process, d.hold(2)
-	contains(t, "upgrade", d.ask("upgrade"), "in the jail "+jail, "start it as root: ", " --health 'http /' ", " --takeover "+d.control)
+	contains(t, "upgrade", d.ask("upgrade"), "in the jail "+jail, "start it as root: ", " -o 'timeout 7' ", " --takeover "+d.control)
 
 	second := rig.Start(t, d.dir, rig.Pen(t), append([]string{"--takeover", d.control}, args...)...)
 	poll.Until(t, rig.Patience, func() bool {

@@ -28,7 +28,7 @@ server 0 address 127.0.0.1 port 9002
 `
 
 // With only named services, a command that the last release accepted still succeeds, with all its JSON keys.
-// A change of access without a service is refused, so it is not among them.
+// A change without a service is refused, so it is not among them.
 func TestJSONWithNamedServices(t *testing.T) {
 	released, ours := both(t, jsonKeysWithNamedServices)
 	if released["timeout"] == "" {
@@ -45,12 +45,13 @@ func TestJSONWithNamedServices(t *testing.T) {
 func jsonKeysWithNamedServices(s *side) map[string]string {
 	s.start("-F", rig.WriteFile(s.t, s.dir, "pen.conf", s.expand(namedServices)))
 	keys := map[string]string{}
-	for _, prefix := range []string{"", "service site "} {
-		for _, command := range []string{
-			"timeout", "blacklist", "tracking", "idle_timeout", "conn_max", "clients_max", "client_acl", "idlers", "listen", "source",
-			"health", "queue", "cookie", "mode", "servers", "services", "recent", "counters", "status", "connections",
-			"timeout 9", "idle_timeout 5", "stubborn",
-		} {
+	queries := []string{
+		"timeout", "blacklist", "tracking", "idle_timeout", "conn_max", "clients_max", "client_acl", "idlers", "listen", "source",
+		"health", "queue", "cookie", "mode", "servers", "services", "recent", "counters", "status", "connections",
+	}
+	changes := []string{"timeout 9", "idle_timeout 5", "stubborn"}
+	for prefix, commands := range map[string][]string{"": queries, "service site ": slices.Concat(queries, changes)} {
+		for _, command := range commands {
 			status, out, _ := s.run("penctl", strings.Fields("-o json {control} "+prefix+command)...)
 			if status != 0 {
 				continue

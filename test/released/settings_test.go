@@ -19,12 +19,16 @@ func settings(config string) (all []string) {
 		if name, ok := strings.CutPrefix(line, "service "); ok {
 			service = name
 		}
+		line = strings.TrimPrefix(line, "# no effect: ") // the setting is stored all the same
 		if line != "" {
-			all = append(all, service+": "+line)
+			all = append(all, service+": "+inSeconds.ReplaceAllString(line, "$1"))
 		}
 	}
 	return all
 }
+
+// inSeconds matches a time to which `config` adds its unit.
+var inSeconds = regexp.MustCompile(`^(\w+ \d{3,})s$`)
 
 // hasDefault reports whether a setting of the service "default" has its default, which `config` omits.
 func (p *place) hasDefault(n *lab.Node, keyword string) bool {
