@@ -34,7 +34,9 @@ func (s *Statement) Judge(before *state.View, c state.Command, local *Local) Rep
 			"first end it with `acl %[1]v deny all` or `acl %[1]v permit all`, and then remove the entry", s.List())
 		found = append(found, now.finding(true, Pos{}, what))
 	}
-	if (s.isClassic() && (len(after.Services) == 1 || s.Keyword.Name == "timeout")) || s.isEmergency() {
+	isClassic := s.isClassic() && (len(after.Services) == 1 || s.Keyword.Name == "timeout")
+	addsService := len(after.Services) > len(before.Services) // that changes nothing for the clients of the others
+	if isClassic || addsService || s.isEmergency() {
 		return found.Lenient()
 	}
 	return found

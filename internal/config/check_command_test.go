@@ -27,6 +27,7 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 		{site + "ssl_certificate a.pem; ssl_key a.key", "service a no ssl_certificate", "warning: after this command, service a: ssl_key"},
 		{mutual, "service a no ssl_certificate", "error: after this command, service a: ssl_ca_file has no effect without ssl_certificate"},
 		{mutual, "no service a", ""},
+		{"listen 80; server a 10.0.0.1:80; client_acl 1", "service b", "warning: access list 1 is empty"},
 
 		// A service is protected before it gets clients, and gets none while a protection is idle.
 		{spare, "service b ssl_client_certificate require", "warning: service b: ssl_client_certificate has no effect"},
