@@ -137,5 +137,5 @@ func (m *member) undoesPeerFile(plan *config.Plan, now reload.State, after *stat
 		return nil
 	}
 	return fmt.Errorf("this reload would undo changes made on another node (%s): %s; copy that node's file here, or go back to this one with penctl revert",
-		commands.ChangeAuthor(who), strings.Join(commands.ChangeLines(undone, commands.MaxLoggedChanges), "; "))
+		commands.ChangeAuthor(who), commands.ChangeSummary(undone))
 }

@@ -45,7 +45,7 @@ func (d *daemon) Reload(ctx context.Context, by string, forced bool) (reply []st
 	changes := append(config.Differences(before, d.state.View()), config.LocalDifferences(local, d.local.Load())...)
 	facts := []any{"file", local.File, "by", by, "changes", len(changes)}
 	if len(changes) > 0 {
-		facts = append(facts, "what", strings.Join(commands.ChangeLines(changes, commands.MaxLoggedChanges), "; "))
+		facts = append(facts, "what", commands.ChangeSummary(changes))
 	}
 	d.log.Info("settings read again", facts...)
 	return append(commands.ChangeLines(changes, commands.MaxReportedChanges), notes...), nil

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"pen/cluster"
@@ -106,7 +105,7 @@ func (d *daemon) reviseAt(ctx context.Context, now reload.State, by string, r re
 	switch {
 	case len(files) == 0:
 		if len(changes) > 0 { // defaults depend on the version and the node's own file
-			notice.Warn(ctx, "the text is the same, but its settings change: %s", strings.Join(commands.ChangeLines(changes, commands.MaxLoggedChanges), "; "))
+			notice.Warn(ctx, "the text is the same, but its settings change: %s", commands.ChangeSummary(changes))
 		}
 		return []string{fmt.Sprint("no difference: revision ", number)}, nil
 	case check:

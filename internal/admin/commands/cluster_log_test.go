@@ -3,6 +3,7 @@ package commands
 import (
 	"testing"
 
+	"pen/internal/config"
 	"pen/state"
 )
 
@@ -20,6 +21,20 @@ func TestChangesHideWhatServersGetInHeaders(t *testing.T) {
 		state.SetHealthHeader{Header: state.HealthHeader{Name: "Key"}}:                  "no health_header Key",
 	} {
 		if got := new(Handler).opText(op); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestASummaryOfChangesHidesWhatServersGetInHeaders(t *testing.T) {
+	for line, want := range map[string]string{
+		"header request set Authorization Bearer s3cr3t": "+ header request set Authorization (hidden)",
+		"service shop header request add Key s3cr3t":     "+ service shop header request add Key (hidden)",
+		"service shop health_header Key s3cr3t":          "+ service shop health_header Key (hidden)",
+		"header request remove Key":                      "+ header request remove Key",
+		"header response set Key public":                 "+ header response set Key public",
+	} {
+		if got := ChangeSummary([]config.Difference{{Line: line, Second: true}}); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -39,7 +39,7 @@ func (h *Handler) revertTo(ctx context.Context, r request, node string, check bo
 	}
 	if len(changes) > 0 && !check {
 		h.Log.Info("settings taken back to the file", "node", node, "by", r.by,
-			"changes", len(changes), "what", strings.Join(ChangeLines(changes, MaxLoggedChanges), "; "))
+			"changes", len(changes), "what", ChangeSummary(changes))
 	}
 	for _, line := range ChangeLines(changes, len(changes)) {
 		fmt.Fprintln(r.w, line)

@@ -40,11 +40,11 @@ func RevisionText(s revision.Summary) string {
 }
 
 func changedFilesText(s revision.Summary) string {
-	switch more := len(s.Changes) - MaxLoggedChanges; {
+	switch more := len(s.Changes) - maxLoggedChanges; {
 	case len(s.Changes) == 0:
 		return ""
 	case more > 0:
-		return fmt.Sprintf(": %s and %d more", strings.Join(s.Changes[:MaxLoggedChanges], ", "), more)
+		return fmt.Sprintf(": %s and %d more", strings.Join(s.Changes[:maxLoggedChanges], ", "), more)
 	}
 	return ": " + strings.Join(s.Changes, ", ")
 }
