@@ -1,0 +1,109 @@
+package policy_test
+
+import (
+	"net/netip"
+	"testing"
+
+	"pen/proxy/internal/policy"
+	"pen/state"
+)
+
+func nameOf(s *policy.Service) string {
+	if s == nil {
+		return "none"
+	}
+	return s.Owner.(string)
+}
+
+func TestUnusualTargets(t *testing.T) {
+	const (
+		byPath   = server + "; route */app app; " + app + "http_connect"
+		stripped = server + "; route */app app strip; route */app/b app; " + app
+		prefixed = "route * app strip /v2; " + app + "http_connect"
+		byName   = "route www.test app; " + app
+	)
+	for _, c := range []struct{ lines, request, want string }{
+		{byPath, "GET //app/a", "app /app/a"},
+		{byPath, "GET /%61pp/a", "app /app/a"},
+		{byPath, "GET /%62", "front /%62"},
+		{byPath, "GET /b/../app", "400 front"},
+		{byPath, "GET http:/app", "400 front"},
+		{byPath, "GET /b#c", "front /b#c"},
+		{byPath, "GET /b?c#/../app", "front /b?c#/../app"},
+		{byPath, "GET /b#/../app", "400 front"},
+		{byPath, "GET /app#b", "400 front"},
+		{stripped, "GET /app/b#c", "400 front"},
+		{stripped, "GET //app/a?b", "app /a?b"},
+		{prefixed, "GET /a", "app /v2/a"},
+		{prefixed, "GET /../a", "400 front"},
+		{prefixed, "GET http:/a", "400 front"},
+		{prefixed, "OPTIONS *", "app *"},
+		{prefixed, "CONNECT www.test:443", "400 front"},
+		{byName, "GET http:/a", "app http:/a"},
+		{"http_connect; acme_dir /www; " + server, "CONNECT /a", "front /a"},
+	} {
+		newSite(t, c.lines).expect(c.want, clerk, c.request)
+	}
+}
+
+func TestRedirectToGetsThePathThatTheRouteLeaves(t *testing.T) {
+	for route, want := range map[string]string{"": "/app/a?b", "strip": "/a?b", "strip /v2": "/v2/a?b"} {
+		s := newSite(t, "route */app app "+route+"; service app; redirect to https://b.test$path")
+		equal(t, route, s.expect("302 app", clerk, "GET /app/a?b").Response.Location, "https://b.test"+want)
+	}
+}
+
+func TestARedirectingPortDoesNotRedirectHTTPS(t *testing.T) {
+	const https = "X-Forwarded-Proto: https"
+	for lines, want := range map[string]string{
+		"":                                 "404 front",
+		server:                             "front /",
+		"emergency 10.0.0.1:80":            "front /",
+		"ssl_certificate /certificate.pem": "front /", // backend then finds no server
+	} {
+		newSite(t, behindCDN+"redirect https; "+lines).expect(want, cdn, "GET /", https)
+	}
+}
+
+func TestRoutesOfClientsWithoutHTTP(t *testing.T) {
+	const ssh = "service ssh; " + server
+	office, outside := netip.MustParseAddr(clerk), netip.MustParseAddr(stranger)
+	s := newSite(t, "no http; client_acl office; route a.test app; route @nontls ssh; "+app+ssh)
+	front := s.services["front"]
+	equal(t, "a.test", nameOf(front.RouteByName(office, []byte("a.test"))), "app")
+	equal(t, "b.test", nameOf(front.RouteByName(office, []byte("b.test"))), "none")
+	equal(t, "no TLS", nameOf(front.RouteWithoutTLS(office)), "ssh")
+	equal(t, "denied, a.test", nameOf(front.RouteByName(outside, []byte("a.test"))), "front")
+	equal(t, "denied, no TLS", nameOf(front.RouteWithoutTLS(outside)), "none")
+	equal(t, "no routes, no TLS", nameOf(s.services["app"].RouteWithoutTLS(office)), "none")
+
+	s.configure("no http; route a.test app; route * ssh; " + app + ssh)
+	equal(t, "two names", nameOf(front.RouteByName(office, []byte("a.test,b.test"))), "none")
+	equal(t, "no route for no TLS", nameOf(front.RouteWithoutTLS(office)), "none")
+}
+
+func TestATargetThatServesNoTCPGetsNothing(t *testing.T) {
+	udp := state.Set{Service: "app", Option: state.OptProtocol, Value: state.Int(int(state.UDP))}
+	s := newSite(t, server+"; route */app app; divert method PUT app; "+app, udp)
+	s.expect("404 front", clerk, "GET /app")
+	equal(t, "reason", s.expect("503 front", clerk, "PUT /").Reason, policy.NoServer)
+	equal(t, "leads to restrictions", s.services["front"].LeadsToRestricted(), false)
+}
+
+func TestCompiledRoutesLastWhileTheLinesDo(t *testing.T) {
+	s := newSite(t, toApp+app)
+	first := s.changes["front"].Routes()
+	equal(t, "a service without routes has a table", s.changes["app"].Routes() != nil, false)
+	s.configure("maintenance; " + toApp + app)
+	equal(t, "after another change", s.changes["front"].Routes(), first)
+	s.configure("route a.test app; " + app)
+	s.expect("404 front", clerk, "GET /")
+}
+
+func TestAnOldBareServicePassesOnlyItsOwnTunnels(t *testing.T) {
+	unasked := func(service string) state.Op {
+		return state.Set{Service: service, Option: state.OptHTTPConnect, Value: state.Int(int(state.ConnectKept))}
+	}
+	newSite(t, server, unasked("front")).expect("front www.test:443", clerk, "CONNECT www.test:443")
+	newSite(t, toApp+app+"listen 8081; http", unasked("app")).expect("405 app", clerk, "CONNECT www.test:443")
+}
