@@ -18,6 +18,8 @@ func TestPensOwnChallengesPassEveryLine(t *testing.T) {
 	s.expect("503 front", clerk, "POST "+ownChallenge)
 	s.expect("403 front", stranger, "GET "+otherChallenge)
 
+	equal(t, "over the rate", fates(s.connect(clerk), "GET /", "GET "+ownChallenge), "429 front, 200 front")
+
 	s.configure("acme_dir /www; " + closed)
 	s.expect("200 front", clerk, "GET "+ownChallenge)
 	equal(t, "reason", s.expect("202 front", clerk, "GET "+otherChallenge).Reason, policy.ACMEChallenge)

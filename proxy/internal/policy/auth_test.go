@@ -119,9 +119,11 @@ func TestWhatAListenerLeadsTo(t *testing.T) {
 		"auth basic /users":          {restricted: true, leadsToRestricted: true, credentials: true},
 		toApp + app:                  {routes: true},
 		toApp + app + "path /a deny": {routes: true, leadsToRestricted: true},
-		toApp + app + "http_log; " + askSSO + sso:    {routes: true, leadsToRestricted: true, credentials: true, logs: true},
-		diverted + app + sso:                         {},
-		diverted + app + "http_log; " + askSSO + sso: {leadsToRestricted: true, credentials: true, logs: true},
+		toApp + app + "http_log; " + askSSO + sso:               {routes: true, leadsToRestricted: true, credentials: true, logs: true},
+		toApp + "route a.test sso; " + app + sso + "http_log":   {routes: true, logs: true},
+		toApp + "route a.test sso; " + app + "http_log; " + sso: {routes: true, logs: true},
+		diverted + app + sso:                                    {},
+		diverted + app + "http_log; " + askSSO + sso:            {leadsToRestricted: true, credentials: true, logs: true},
 	} {
 		f := newSite(t, lines).services["front"]
 		equal(t, lines, facts{f.HasRoutes(), f.IsRestricted(), f.LeadsToRestricted(), f.TakesCredentials(), f.MayLogRequests()}, want)

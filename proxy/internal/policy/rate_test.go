@@ -72,6 +72,21 @@ func TestCountsLastWhileTheirRateDoes(t *testing.T) {
 	}
 }
 
+func TestALinesCountsLastIfItIsTheOnlyOne(t *testing.T) {
+	const lines = "path / request_rate 1/3600; " + server
+	s := newSite(t, lines)
+	s.expect("front /", clerk, "GET /")
+	s.configure(lines)
+	s.expect("429 front", clerk, "GET /")
+}
+
+func TestAClientThatBecomesExemptIsNoLongerOverItsRate(t *testing.T) {
+	s := newSite(t, "request_rate 1/3600; "+server)
+	s.expect("front /", clerk, "GET /")
+	s.configure("request_rate 1/3600; client_exempt_acl office; " + server)
+	equal(t, "preview", s.services["front"].Preview(netip.MustParseAddr(clerk)), 0)
+}
+
 func TestARefusalSaysWhenToRetryAndIsLoggedRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "request_rate 1/60; "+server)
@@ -108,10 +123,11 @@ func TestForgottenClientsAreCounted(t *testing.T) {
 
 func TestPreviewSaysWhatARequestWouldGet(t *testing.T) {
 	for lines, want := range map[string]policy.Reason{
-		"":                               0,
-		"request_rate 1/3600":            policy.RequestRate,
-		"request_rate 2/3600":            0,
-		"request_rate 1/3600 count":      0,
+		"":                          0,
+		"request_rate 1/3600":       policy.RequestRate,
+		"request_rate 2/3600":       0,
+		"request_rate 1/3600 count": 0,
+		"request_rate 1/3600; client_exempt_acl blocked": policy.RequestRate,
 		"maintenance":                    policy.Maintenance,
 		"maintenance except office":      policy.Maintenance,
 		"maintenance; client_acl office": 0,
