@@ -62,7 +62,7 @@ func (l *loop) startsAnew(c *conn) bool {
 		return false
 	}
 	fl := l.flows.at(c.index)
-	return !fl.answered && fl.followUps == oneWayAfter && l.engine.sources.isVirtual(fl.clientSide().Local.Addr())
+	return fl.stage == stageUnanswered && fl.followUps == oneWayAfter && l.engine.sources.isVirtual(fl.clientSide().Local.Addr())
 }
 
 // askToReconnect asks the HTTP clients of a draining node to reconnect, except those that stay, and

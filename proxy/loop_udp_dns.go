@@ -5,11 +5,26 @@ import (
 	"slices"
 	"syscall"
 
+	"pen/proxy/internal/dnsmatch"
 	"pen/proxy/internal/sock"
+	"pen/state"
 )
 
-// With `udp_dns` a flow ends when all its queries are answered. A moment later, another client's flow
-// may get the same source port. So a DNS flow passes on only the replies to its own queries.
+// A DNS flow ends when all its queries are answered. A moment later, another client's flow may get the
+// same source port. So a DNS flow passes on only the replies to its own queries.
+
+// isDNS reports whether a client's datagram to ln counts as a DNS query.
+func isDNS(settings *state.Settings, ln *listener, data []byte) bool {
+	return settings.UDPDNS || (settings.DetectDNS && ln.bound.Port() == state.DNSPort && dnsmatch.IsQuery(data))
+}
+
+// stopBeingDNS turns a DNS flow into an ordinary one. DNSCrypt and tunnels may begin with a query, and go
+// on from the same port.
+func (l *loop) stopBeingDNS(c *conn, fl *flow) {
+	fl.dns = false
+	fl.queries = nil
+	l.enlargeBuffer(fl, c.half[serverSide].fd, false)
+}
 
 // noteQuery records a datagram that a DNS flow has sent to its server as a pending query.
 func (l *loop) noteQuery(c *conn, fl *flow, data []byte) {
@@ -39,7 +54,7 @@ func (l *loop) relayAnswers(c *conn, fl *flow) {
 			c.frontend.droppedDatagrams.Add(1)
 		}
 	}
-	if len(fl.queries) > 0 || !fl.answered || l.mustKeepFlow(c) {
+	if len(fl.queries) > 0 || fl.stage == stageUnanswered || l.mustKeepFlow(c) {
 		return
 	}
 	if fl.reusable && !fl.enlarged {

@@ -168,3 +168,54 @@ func TestDNSFlowKeepsItsQueriesInAHotUpgrade(t *testing.T) {
 	c.expect(query)
 	s.awaitNoFlows()
 }
+
+// detectDNS replaces udp_dns by its default on port 53, and lets the listener's port pass for that one.
+func (s *testProxy) detectDNS(port uint16) {
+	s.set(state.OptUDPDNS, state.Bool(false))
+	s.set(state.OptDetectDNS, state.Bool(true))
+	s.inLoops(func(*loop) {
+		for _, ln := range *s.engine.listeners.Load() {
+			ln.bound = netip.AddrPortFrom(ln.bound.Addr(), port)
+		}
+	})
+}
+
+func TestOnlyQueriesToPort53AreTakenForDNS(t *testing.T) {
+	query := dnsMessage(1, "www")
+	for _, c := range []struct {
+		about string
+		port  uint16
+		off   bool
+		sends []string
+		dns   bool
+	}{
+		{"a query", 53, false, []string{query}, true},
+		{"another port", 5353, false, []string{query}, false},
+		{"no udp_dns", 53, true, []string{query}, false},
+		{"a tunnel", 53, false, []string{"a tunnel's first message"}, false},
+		{"a tunnel that begins with a query", 53, false, []string{query, "a tunnel's message"}, false},
+		{"a query in a tunnel's flow", 53, false, []string{"a tunnel's message", query}, false},
+	} {
+		t.Run(c.about, func(t *testing.T) {
+			s, server := newDNS(t, loopback)
+			client := s.call()
+			s.detectDNS(c.port)
+			if c.off {
+				s.set(state.OptDetectDNS, state.Bool(false))
+			}
+			var from netip.AddrPort
+			for _, datagram := range c.sends {
+				from = server.gets(client, datagram)
+			}
+			server.sends(from, "unasked", query)
+			if c.dns {
+				client.expect(query)
+				s.awaitNoFlows()
+				return
+			}
+			client.expect("unasked", query)
+			server.sends(from, "and more")
+			client.expect("and more")
+		})
+	}
+}

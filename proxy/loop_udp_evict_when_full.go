@@ -101,7 +101,7 @@ func (l *loop) replaceOldest(f *frontend) bool {
 // programs use more ports than maxFlows leaves them. Another loop cannot hand over a port, so a
 // two-way flow is evicted if this loop has no other.
 func (l *loop) evictForPort(c *conn) bool {
-	index, ok := l.flows.oldest(&l.conns, c.index)
+	index, ok := l.flows.oldest(l, c.index)
 	if ok {
 		l.evictFlow(index)
 	}

@@ -86,7 +86,7 @@ func TestEvictionWhenNoLoopHasASurplus(t *testing.T) {
 			asking, other := s.engine.runningLoops()[0], s.engine.runningLoops()[1]
 			before := flowsOf(other)
 			asking.post(func(l *loop) {
-				index, _ := l.flows.oldest(&l.conns, noConn)
+				index, _ := l.flows.oldest(l, noConn)
 				fl := l.flows.at(index)
 				req := flowRequest{listener: fl.listener, frontend: s.frontend(""), key: fl.key, peer: fl.peer}
 				req.key.client[15]++ // another client

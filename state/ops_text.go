@@ -28,6 +28,9 @@ func (o Set) String() string {
 	if o.Option == OptFurtherPorts {
 		text = "further_ports " + o.Option.format(o.Value)
 	}
+	if o.Option == OptDetectDNS { // "udp_dns on" would claim more
+		text = "detect_dns " + o.Option.format(o.Value)
+	}
 	if o.Option.Global() {
 		return text
 	}

@@ -23,6 +23,8 @@ var impliedLines = []impliedLine{
 	{state.OptHealthAllDown, impliedAllDown},
 	{state.OptSinglePrimary, impliedSinglePrimary},
 	{state.OptResolve, impliedResolve},
+	{state.OptUDPDNS, impliedUDPDNS},
+	{state.OptDetectDNS, impliedDetectDNS},
 }
 
 // The implied times, in seconds.

@@ -72,7 +72,7 @@ func writeEntries(w io.Writer, list state.List, entries []state.ACLEntry) {
 // briefLines returns the lines of a service in the order: listener, other settings, servers.
 func briefLines(s *state.Service, v *state.View, l *Local) (all []string) {
 	var b bytes.Buffer
-	w := writer{Writer: bufio.NewWriter(&b), omitted: omittedLinesOf(s, l).omits}
+	w := writer{Writer: bufio.NewWriter(&b), omitted: omittedLinesOf(s, v.Level(), l).omits}
 	if s.Name == state.DefaultService {
 		w.defaultService(s, v, l)
 	} else {

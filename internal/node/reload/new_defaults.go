@@ -23,8 +23,9 @@ func (f State) NewDefaults(lines *config.Mentioned, l *config.Local) ([]state.Op
 	return withSeed(ops, seed, append(inSeed, ownDefaults))
 }
 
-// Rise returns the operations that go with a rise to state.NewestLevel: NewDefaults, the end of what only
-// the previous release needs, and the tunnels that a service would otherwise lose.
+// Rise returns the operations that go with a rise to state.NewestLevel: NewDefaults, the default that
+// needs that level, the end of what only the previous release needs, and the tunnels that a service would
+// otherwise lose.
 func (f State) Rise(lines *config.Mentioned, l *config.Local) ([]state.Op, error) {
 	ops, f, err := f.withNewDefaults(lines, l)
 	if err != nil {
@@ -34,7 +35,8 @@ func (f State) Rise(lines *config.Mentioned, l *config.Local) ([]state.Op, error
 	if err != nil {
 		return nil, err
 	}
-	var inSeed []state.Op
+	ops = append(ops, lines.DetectDNS(f.View)...)
+	inSeed := lines.DetectDNS(seed)
 	for _, e := range lines.EditionSettings(seed) {
 		if !e.IsIn(seed) {
 			continue

@@ -2,6 +2,7 @@ package reload
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -190,4 +191,24 @@ func TestARestoreIsUpgradedAsFarAsTheState(t *testing.T) {
 	n.rise(webSite)
 	n.apply(state.SetServer{Fields: state.FieldState, Server: state.Server{State: state.Maint}})
 	want("after the rise", "0 0 true maint")
+}
+
+func TestTheRiseDetectsDNSUnlessALineDecides(t *testing.T) {
+	const dns = "protocol udp\nlisten 53\nserver a 10.0.0.1:53\n"
+	for line, want := range map[string]bool{"": true, "no udp_dns\n": false, "udp_dns\n": false, "listen 5353\n": false} {
+		n := storedByPreviousRelease(t, dns+cmp.Or(line, "no udp_dns\n"))
+		detects := func() bool { return n.machine.View().Service("").DetectDNS }
+		n.reload(dns + line)
+		early := detects()
+		n.rise(dns + line)
+		if early || detects() != want || isEdit(t, n.input(dns+line)) {
+			t.Errorf("%q: got %t before the rise and %t after it, want false and %t, and no edit", line, early, detects(), want)
+		}
+		n.reload(dns + "no udp_dns\n")
+		off := detects()
+		n.reload(dns)
+		if off || !detects() {
+			t.Errorf("%q: got %t with no udp_dns, and %t after its deletion; want false and true", line, off, detects())
+		}
+	}
 }

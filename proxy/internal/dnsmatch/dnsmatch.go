@@ -13,6 +13,7 @@ const MaxPending = 4096
 
 const (
 	headerSize   = 12
+	flagsAt      = 2
 	questionsAt  = 4 // offset of the question count in the header
 	answersAt    = 6
 	maxLabel     = 63
@@ -79,6 +80,17 @@ func (p *Pending) Answer(reply []byte) bool {
 		}
 	}
 	return false
+}
+
+// IsQuery reports whether datagram is a standard query with one well-formed question and no answer. Random
+// bytes, as of a tunnel or DNSCrypt, pass for one less than once in 2^37 times.
+func IsQuery(datagram []byte) bool {
+	const responseAndOpcode = 0xf800
+	return len(datagram) > headerSize &&
+		field(datagram, flagsAt)&responseAndOpcode == 0 &&
+		field(datagram, questionsAt) == 1 &&
+		field(datagram, answersAt) == 0 &&
+		questionOf(datagram) != nil
 }
 
 func field(message []byte, at int) uint16 { return binary.BigEndian.Uint16(message[at:]) }

@@ -37,6 +37,25 @@ func TestWhatAnswersAQuery(t *testing.T) {
 	}
 }
 
+func TestWhatIsAQuery(t *testing.T) {
+	for datagram, want := range map[string]bool{
+		"id" + asks + question:                     true,
+		"id" + asks + question + "options":         true,
+		"id" + asks + question[:8]:                 false,
+		"id" + asks + "\xc0\x0c\x00\x01\x00\x01":   false,
+		"id" + asks:                                false,
+		"id\x81" + asks[1:] + question:             false, // a response
+		"id\x28" + asks[1:] + question:             false, // an update
+		"id\x01\x00\x00\x02" + asks[4:] + question: false,
+		"id\x01\x00" + answers[2:] + question:      false,
+		"":                                         false,
+	} {
+		if got := IsQuery([]byte(datagram)); got != want {
+			t.Errorf("%q: got %t, want %t", datagram, got, want)
+		}
+	}
+}
+
 func TestAQueryWithoutQuestionCollectsNoAnswers(t *testing.T) {
 	var p Pending
 	p.Add([]byte("id"+asks), 0)
@@ -62,6 +81,9 @@ func FuzzEachQueryIsAnsweredOnce(f *testing.F) {
 	f.Add([]byte("id" + asks + question))
 	f.Add([]byte("id" + asks + "\xc0\x0c\x00\x01\x00\x01"))
 	f.Fuzz(func(t *testing.T, message []byte) {
+		if IsQuery(message) && len(message) < headerSize+1+typeAndClass {
+			t.Error("a query without room for a question")
+		}
 		var p Pending
 		p.Add(message, 0)
 		p.Add(message, 0)
