@@ -84,6 +84,7 @@ var keptCases = []keptCase{
 	{"list of client_from", follows, (*keptRig).trustLoopback, func(s *keptRig) { s.apply(state.RemoveNamedACL{Name: "cdn"}) }},
 	{"request_rate", follows, nil, func(s *keptRig) { s.set(state.OptRequestRate, state.Text("1/86400")); s.newClient(false).get() }},
 	{"path", follows, nil, func(s *keptRig) { s.restrict("a", state.Restriction{Path: "/admin"}) }},
+	{"path with a condition", follows, nil, func(s *keptRig) { s.restrict("a", state.Restriction{Path: "/admin", When: unlessMethod("PUT")}) }},
 	{"a further port", untouched, nil, func(s *keptRig) {
 		s.set(state.OptFurtherPorts, state.Text(s.otherPort[strings.LastIndexByte(s.otherPort, ':')+1:]))
 	}},

@@ -377,9 +377,9 @@ func TestAMissingFileOfUsersAdmitsNobodyUntilItAppears(t *testing.T) {
 		io.WriteString(c, "GET / HTTP/1.0\r\n\r\n")
 		return strings.Contains(all(t, c), status)
 	}
-	if !gets(" 503 ") || len(s.UserFileFaults("")) != 1 {
+	if !gets(" 503 ") || len(s.LineFileFaults("")) != 1 {
 		t.Error("want status 503, and a fault")
 	}
 	os.WriteFile(file, []byte("ann:"+secretHash), 0o600)
-	eventually(t, "status 401", func() bool { return gets(" 401 ") && s.UserFileFaults("") == nil })
+	eventually(t, "status 401", func() bool { return gets(" 401 ") && s.LineFileFaults("") == nil })
 }

@@ -21,7 +21,7 @@ func (c *checks) diverts(s *state.Service) {
 		default:
 			c.routeTarget(at, s, to)
 			c.divertCondition(at, d.Condition, s, to)
-			c.divertPhrase(at, d.Condition)
+			c.headerPhrase(at, "divert header "+d.Header, d.Condition, "write a line for each")
 			c.coveredDivert(at, d, s.Diverts[:i])
 			c.divertedCookie(at, to, s, s.Diverts[:i])
 			c.divertedWithoutPrefix(at, to)
@@ -74,12 +74,13 @@ func (c *checks) divertCondition(at position, condition state.Condition, from, t
 	}
 }
 
-// divertPhrase warns of a text that reads like the list of `divert method`. Credentials have two words.
-func (c *checks) divertPhrase(at position, condition state.Condition) {
+// headerPhrase warns of a text that reads like the list of `method`. Credentials have two words. line is how the
+// message names the line.
+func (c *checks) headerPhrase(at position, line string, condition state.Condition, remedy string) {
 	words := strings.Fields(condition.Text)
 	isPunctuated := strings.ContainsAny(condition.Text, ",;:=()")
 	if len(words) > 1 && !isPunctuated && !strings.HasSuffix(strings.ToLower(condition.Header), "authorization") {
-		c.warnf(at, "divert header %s: %q is one phrase, not a list: to match any of these words, write a line for each", condition.Header, condition.Text)
+		c.warnf(at, "%s: %q is one phrase, not a list: to match any of these words, %s", line, condition.Text, remedy)
 	}
 }
 

@@ -127,6 +127,10 @@ func serviceLines(s *state.Service) (all []settingLine) {
 	if s.Name != state.DefaultService {
 		before = "service " + s.Name + " "
 	}
+	restrictionSubjects := map[string]string{}
+	for _, r := range s.Restrictions {
+		restrictionSubjects[r.String()] = r.Subject()
+	}
 	for line := range strings.Lines(b.String()) {
 		line = strings.TrimSuffix(line, "\n")
 		words := strings.Fields(strings.TrimPrefix(line, "no "))
@@ -143,8 +147,8 @@ func serviceLines(s *state.Service) (all []settingLine) {
 		if what == "health_header" {
 			what = healthHeaderSubject(words[1])
 		}
-		if what == "path" {
-			what += " " + words[1] + " " + words[2]
+		if what == "path" || what == "auth" {
+			what = restrictionSubjects[line]
 		}
 		if what == "header" {
 			what += " " + words[1] + " " + strings.ToLower(words[3])

@@ -37,7 +37,7 @@ func (c *CommandLine) overridingOptions() map[string]*Statement {
 
 // replacesEarlier reports whether the statement replaces all earlier ones for its setting, in the
 // file or the options. That excludes start-only settings, -e and -B, which are applied after the
-// file, and servers, routes, header rules and access lists, which accumulate.
+// file, and servers, routes, header rules, access lists and lines with a condition, which accumulate.
 func (s *Statement) replacesEarlier() bool {
 	switch s.Keyword.Name {
 	case "acl", "discover", "divert", "emergency", "abuse", "header", "include", "path", "route", "server", "service":
@@ -45,6 +45,7 @@ func (s *Statement) replacesEarlier() bool {
 	}
 	return (s.Keyword.Kind == KindReplicated || s.Keyword.Kind == KindLocal) &&
 		!s.Keyword.StartOnly &&
+		!s.hasClause() &&
 		(s.No || s.Keyword.BareAllowed || len(s.Args) > 0)
 }
 

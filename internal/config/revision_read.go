@@ -154,12 +154,16 @@ func (c *collector) adopt(s *Statement) error {
 	if k.Kind == KindLocal {
 		return fmt.Errorf("%s is a setting of the node: it belongs in each node's own file, beside stored_config", k.Name)
 	}
+	fileArg := s.restrictionFileArg()
+	if s.No && fileArg >= 0 { // the name identifies the line to remove
+		s.Args[fileArg].Text = state.StoredPrefix + storedName(s.Args[fileArg].Text, s.Pos.File)
+	}
 	if k.Kind != KindReplicated || s.No || len(k.Args) == 0 {
 		return nil
 	}
 	for i := range s.Args {
 		switch arg := &s.Args[i].Text; {
-		case k.Args[min(i, len(k.Args)-1)].Type != TypePath && !s.namesUsers(i):
+		case k.Args[min(i, len(k.Args)-1)].Type != TypePath && i != fileArg:
 		case k.Name != "geoip_db" && k.Name != "acme_dir":
 			name := storedName(*arg, s.Pos.File)
 			if err := c.takeFor(k.Name, name); err != nil {

@@ -114,12 +114,18 @@ func enums(context Context) map[string][]string {
 	return all
 }
 
-// controlValues returns what may follow a word of a command: the enums, and a server's states.
+// controlValues returns what may follow a word of a command: the enums, a server's states, and the conditions
+// of `path` and `auth`.
 func controlValues() map[string][]string {
 	all := enums(InControl)
 	all["state"] = state.ServerStates
+	all["if"] = state.ClauseSubjects
+	all["unless"] = slices.DeleteFunc(slices.Clone(state.ClauseSubjects), func(subject string) bool { return subject == "header" })
 	return all
 }
+
+// afterRestriction are the words that may follow the restriction of a `path` or `auth` command.
+const afterRestriction = "if unless except"
 
 // beforeName are penctl's options and prefixes that take one value, and may precede the command.
 var beforeName = []string{"-o", "-t", "-i", "--instance", "service"}
@@ -194,10 +200,13 @@ func completeBash() string {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		fmt.Fprintf(&b, "\t%s) COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", name, strings.Join(values[name], " "))
 	}
-	b.WriteString("\tpermit|deny) COMPREPLY=($(compgen -W 'country' -- \"$cur\")); return ;;\n\tesac\n")
+	b.WriteString("\tesac\n")
 	b.WriteString("\tfor ((i = 1; i < COMP_CWORD; i++)); do\n\t\tcase ${COMP_WORDS[i]} in\n")
 	fmt.Fprintf(&b, "\t\tserver) ((COMP_CWORD > i + 1)) && COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", strings.Join(slices.Concat(serverKeys, serverActions), " "))
-	b.WriteString("\t\tacl) ((COMP_CWORD == i + 2)) && COMPREPLY=($(compgen -W 'permit deny' -- \"$cur\")); return ;;\n\t\tesac\n\tdone\n")
+	fmt.Fprintf(&b, "\t\tpath|auth) [[ ${COMP_WORDS[i]} == path ]] && ((COMP_CWORD == i + 2)) && COMPREPLY=($(compgen -W '%s' -- \"$cur\"))\n", strings.Join(state.RestrictionKeywords, " "))
+	fmt.Fprintf(&b, "\t\t\t((COMP_CWORD > i + 2)) && COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", afterRestriction)
+	b.WriteString("\t\tacl) ((COMP_CWORD == i + 2)) && COMPREPLY=($(compgen -W 'permit deny' -- \"$cur\"))\n")
+	b.WriteString("\t\t\t[[ $prev == permit || $prev == deny ]] && COMPREPLY=($(compgen -W 'country' -- \"$cur\")); return ;;\n\t\tesac\n\tdone\n")
 	b.WriteString("\t_penctl_at_command \"${COMP_WORDS[@]:1:COMP_CWORD-1}\" || return 0\n")
 	fmt.Fprintf(&b, "\tCOMPREPLY=($(compgen -W '%s' -- \"$cur\"))\n\tif ((COMP_CWORD == 1)); then\n\t\tCOMPREPLY+=($(compgen -f -- \"$cur\"))\n\tfi\n}\n", strings.Join(texts(controlKeywords()), " "))
 	b.WriteString("complete -o default -F _pen pen\ncomplete -o default -F _penctl penctl\n")
@@ -236,6 +245,8 @@ func completeZsh() string {
 	b.WriteString("\tesac\n")
 	fmt.Fprintf(&b, "\tif (( ${words[(I)server]} > 0 && CURRENT > ${words[(I)server]} + 1 )); then\n\t\tcompadd %s\n\t\treturn\n\tfi\n", strings.Join(slices.Concat(serverKeys, serverActions), " "))
 	b.WriteString("\tif (( ${words[(I)acl]} > 0 && CURRENT == ${words[(I)acl]} + 2 )); then\n\t\tcompadd permit deny\n\t\treturn\n\tfi\n")
+	fmt.Fprintf(&b, "\tif (( ${words[(I)path]} > 0 && CURRENT == ${words[(I)path]} + 2 )); then\n\t\tcompadd %s\n\t\treturn\n\tfi\n", strings.Join(state.RestrictionKeywords, " "))
+	fmt.Fprintf(&b, "\tif (( ${words[(i)path|auth]} + 2 < CURRENT )); then\n\t\tcompadd %s\n\tfi\n", afterRestriction)
 	b.WriteString("\tif ! _penctl_at_command ${words[2,CURRENT-1]}; then\n\t\t_files\n\t\treturn\n\tfi\n")
 	b.WriteString("\t_describe command commands\n\tif (( CURRENT == 2 )); then\n\t\t_files\n\tfi\n}\n")
 	b.WriteString("_pen() {\n\tif [[ $service == penctl ]]; then\n\t\t_pen_commands\n\telse\n\t\t_pen_options\n\tfi\n}\n")
@@ -304,6 +315,11 @@ end
 	fmt.Fprintf(&b, "complete -c penctl -f -n '__fish_seen_subcommand_from server; and not __fish_seen_subcommand_from no; and not __fish_prev_arg_in state' -a %s\n", quote(strings.Join(slices.Concat(serverKeys, serverActions), " ")))
 	b.WriteString("complete -c penctl -f -n '__fish_seen_subcommand_from acl; and not __fish_seen_subcommand_from no' -a 'permit deny country'\n")
 	fmt.Fprintf(&b, "complete -c penctl -f -n '__fish_prev_arg_in state' -a %s\n", quote(strings.Join(state.ServerStates, " ")))
+	fmt.Fprintf(&b, "complete -c penctl -n '__fish_seen_subcommand_from path' -a %s\n", quote(strings.Join(state.RestrictionKeywords, " ")))
+	fmt.Fprintf(&b, "complete -c penctl -n '__fish_seen_subcommand_from path auth' -a %s\n", quote(afterRestriction))
+	for _, word := range []string{"if", "unless"} {
+		fmt.Fprintf(&b, "complete -c penctl -f -n '__fish_prev_arg_in %s' -a %s\n", word, quote(strings.Join(controlValues()[word], " ")))
+	}
 	controls := enums(InControl)
 	for _, name := range slices.Sorted(maps.Keys(controls)) {
 		fmt.Fprintf(&b, "complete -c penctl -n '__fish_seen_subcommand_from %s' -a %s\n", name, quote(strings.Join(controls[name], " ")))

@@ -72,6 +72,12 @@ var completions = []struct {
 	{"penctl machine si", nil, "single_primary"},
 	{"penctl cluster drain si", nil, "single_primary"},
 	{"penctl server web1 state ", []string{"ready", "drain", "leave", "maint"}, "weight"},
+	{"penctl auth b", []string{"basic", "bearer"}, ""},
+	{"penctl path /a ", []string{"deny", "client_acl", "request_rate", "auth"}, ""},
+	{"penctl path /a deny ", []string{"if", "unless", "except"}, "country"},
+	{"penctl auth basic users un", []string{"unless"}, ""},
+	{"penctl path /a deny if ", []string{"method", "client", "header"}, ""},
+	{"penctl path /a deny unless ", []string{"method", "client"}, "header"},
 }
 
 func TestBashCompletes(t *testing.T) {

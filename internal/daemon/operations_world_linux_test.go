@@ -260,6 +260,7 @@ func (w *world) writeFixtures() {
 		w.put(name+".crl", rig.RevocationList(w.t, pem))
 		w.put(name+".txt", "secret\n")
 		w.put(name+".users", "ann:$apr1$salt$VEpBc9VHGUKwI9.yg13Iu0\n")
+		w.put(name+".keys", "ann 0123456789abcdef\n")
 		w.put(name+".tsig", "hmac-sha256:pen:c2VjcmV0\n")
 		w.put(name+".eab", "id c2VjcmV0\n")
 		w.put(name+".tokens", "ann all "+strings.Repeat(name, 32)+"\n")

@@ -261,14 +261,25 @@ acl secret-list permit 192.0.2.0/24
 path /.git deny
 path /staff client_acl secret-list
 path /login request_rate 10/60
-auth basic `+rig.WriteFile(t, d.dir, "secret-users", "")+` except /secret-hook
+path /upload deny if header Via secret
+path /upload deny if header Via in `+rig.WriteFile(t, d.dir, "secret-texts", "a")+`
+path /wiki deny unless client secret-list
+path /api auth bearer `+rig.WriteFile(t, d.dir, "secret-keys", "secret secret-0123456789")+` unless method OPTIONS
+auth basic `+rig.WriteFile(t, d.dir, "secret-users", "")+` except /secret-hook /api
 `))
 	reply := d.ask("facts")
 	var n facts.Node
 	if err := json.Unmarshal([]byte(reply), &n); err != nil {
 		t.Fatal(err)
 	}
-	want := []facts.ProtectedPath{{Path: "/", Access: facts.PathSignIn}, {Path: "/.git", Access: facts.PathClosed}, {Path: "/staff", Access: facts.PathListedClients}}
+	want := []facts.ProtectedPath{
+		{Path: "/", Access: facts.PathSignIn},
+		{Path: "/.git", Access: facts.PathClosed},
+		{Path: "/api", Access: facts.PathKey, Condition: "unless method OPTIONS"},
+		{Path: "/staff", Access: facts.PathListedClients},
+		{Path: "/upload", Access: facts.PathClosed, Condition: "if header Via"},
+		{Path: "/wiki", Access: facts.PathClosed, Condition: "unless client"},
+	}
 	if got := n.Services[0].ProtectedPaths; !slices.Equal(got, want) || strings.Contains(reply, "secret") {
 		t.Errorf("got %v, want %v and no secret, in\n%s", got, want, reply)
 	}
@@ -282,6 +293,7 @@ auth basic `+rig.WriteFile(t, d.dir, "secret-users", "")+` except /secret-hook
 			return strings.Contains(text, "Paths")
 		}, func() string { return "the page has no paths:\n" + text })
 		contains(t, "the page", text, ", "+further+" http", "all paths: needs a sign-in", "/.git: closed", "/staff: listed clients only")
+		contains(t, "the page", text, "/api: needs a key unless method OPTIONS", "/upload: closed depending on the header Via", "/wiki: closed unless the client is listed")
 		if strings.Count(text, "http /alive") != 1 || strings.Contains(text, "not checked") {
 			t.Errorf("want the check named once, and both servers checked:\n%s", text)
 		}

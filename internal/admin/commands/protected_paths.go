@@ -2,6 +2,8 @@ package commands
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 
 	"pen/internal/admin/facts"
 	"pen/state"
@@ -13,13 +15,24 @@ var pathAccess = map[state.RestrictionKind]facts.PathAccess{
 	state.RestrictACL:     facts.PathListedClients,
 	state.RestrictBasic:   facts.PathSignIn,
 	state.RestrictForward: facts.PathSignIn,
+	state.RestrictBearer:  facts.PathKey,
 }
 
 func protectedPaths(rules state.Restrictions) (paths []facts.ProtectedPath) {
 	for _, r := range rules {
 		if access, protects := pathAccess[r.Kind]; protects {
-			paths = append(paths, facts.ProtectedPath{Path: cmp.Or(r.Path, "/"), Access: access})
+			paths = append(paths, facts.ProtectedPath{Path: cmp.Or(r.Path, "/"), Access: access, Condition: publicCondition(r.When)})
 		}
 	}
-	return paths
+	return slices.Compact(paths)
+}
+
+// publicCondition returns a clause without its list, file or text, which would show how to get past the line.
+func publicCondition(c state.Clause) string {
+	c.Text = ""
+	c.File = ""
+	if c.Client != "" {
+		return strings.TrimSuffix(c.String(), " "+c.Client)
+	}
+	return c.String()
 }

@@ -49,7 +49,7 @@ func (d *Doctor) userNames() map[string]string {
 	return d.UserNames()
 }
 
-// compareUsers reports the password files of `auth basic` whose users differ between this node and
+// compareUsers reports the files of `path` and `auth` whose users or texts differ between this node and
 // another.
 func (d *Doctor) compareUsers(ctx context.Context) (r Report) {
 	if own := d.userNames(); len(own) > 0 {
@@ -67,8 +67,8 @@ func differentUsers(self string, byNode map[string]map[string]string) (all []fac
 		})
 		if len(others) > 0 {
 			all = append(all, facts.Problem{
-				Text: fmt.Sprintf("%s has other users on %s than on %s", file, textfmt.And(others), self),
-				Why:  "who can sign in changes when another node serves", Fix: "copy the right file to all nodes",
+				Text: fmt.Sprintf("%s has other entries on %s than on %s", file, textfmt.And(others), self),
+				Why:  "who is admitted changes when another node serves", Fix: "copy the right file to all nodes",
 			})
 		}
 	}

@@ -50,7 +50,7 @@ type Config struct {
 	RenewalErr func() string
 	// CRLs returns the revocation lists that this node has loaded, by service. It may be nil.
 	CRLs func() map[string]proxy.CRLSummary
-	// UserNames returns a digest of the users in each of this node's own password files. It may be nil.
+	// UserNames returns a digest of the users or texts in each local file of `path` and `auth`. It may be nil.
 	UserNames func() map[string]string
 	// ExamineFiles reads the configuration, and may block on the disk. It may be nil.
 	ExamineFiles func() FileFindings

@@ -5,6 +5,9 @@ package facts
 type ProtectedPath struct {
 	Path   string     `json:"path"` // "/" for the whole service
 	Access PathAccess `json:"access"`
+	// Condition narrows the line, as in "unless method GET", "unless client" or "if header User-Agent". It has
+	// no text that a header must contain.
+	Condition string `json:"condition,omitempty"`
 }
 
 // PathAccess says who may request a protected path.
@@ -14,5 +17,6 @@ type PathAccess string
 const (
 	PathClosed        PathAccess = "closed"
 	PathListedClients PathAccess = "listed_clients"
+	PathKey           PathAccess = "key"
 	PathSignIn        PathAccess = "sign_in"
 )

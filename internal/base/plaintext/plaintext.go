@@ -4,6 +4,7 @@ package plaintext
 
 import (
 	"io"
+	"iter"
 	"strings"
 
 	"golang.org/x/text/encoding/unicode"
@@ -24,3 +25,20 @@ func Of(contents []byte) string {
 // OfJoined is Of for a file that is commonly made by concatenating others. It also removes the marks
 // of the later parts.
 func OfJoined(contents []byte) string { return strings.ReplaceAll(Of(contents), "\ufeff", "") }
+
+// Entries yields the lines of a list, which may be joined from several files, each with its number and
+// without the white space around it. It skips blank lines, and those that begin with #.
+func Entries(contents []byte) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		number := 0
+		for line := range strings.Lines(lineEnds.Replace(OfJoined(contents))) {
+			number++
+			line = strings.TrimSpace(line)
+			if line != "" && line[0] != '#' && !yield(number, line) {
+				return
+			}
+		}
+	}
+}
+
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")

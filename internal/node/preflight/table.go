@@ -55,8 +55,8 @@ var checks = []check{
 	{"changed acme_ca_file", changedACMERoots, skip, skip, skip, refuse, serving, 0},
 	{"keys of acme", acmeKeyProblems, refuse, warn, skip, refuse, serving, syntax},
 	{"hook of acme_dns", dnsHookProblems, refuse, warn, skip, refuse, serving, syntax},
-	{"users", eachService(userFileProblems), refuse, warn, refuse, skip, serving, syntax},
-	{"changed users", eachService(changedUserFiles), skip, skip, skip, refuse, serving, 0},
+	{"files of lines", eachService(lineFileProblems), refuse, warn, refuse, skip, serving, syntax},
+	{"changed files of lines", eachService(changedLineFiles), skip, skip, skip, refuse, serving, 0},
 	{"changed files", eachService(changedFiles), skip, skip, skip, refuse, serving, 0},
 
 	{"transparent", eachService(transparentProblems), warn, warn, skip, skip, serving, syntax},

@@ -92,7 +92,7 @@ func lostRestrictions(old, now *state.Service) (warnings []string) {
 		i, stays := now.Restrictions.Find(r.Subject())
 		if !stays {
 			lost = append(lost, r.Subject())
-		} else if next := now.Restrictions[i]; next.Kind == state.RestrictBasic && state.IsStored(r.Value) && !state.IsStored(next.Value) {
+		} else if next := now.Restrictions[i]; next.HasCredentials() && state.IsStored(r.Value) && !state.IsStored(next.Value) {
 			warnings = append(warnings, fmt.Sprintf("service %s now reads its users from %s on each node, where penctl replace does not reach them; "+
 				"the revision's file was %s", now.Name, next.Value, r.Value))
 		}

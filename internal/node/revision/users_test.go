@@ -32,6 +32,26 @@ func TestAChangeNamesTheUsersThatItAddsAndRemoves(t *testing.T) {
 	}
 }
 
+func TestAChangeNamesTheOwnersOfKeysAndNothingOfOtherFiles(t *testing.T) {
+	const first, second = "ann 0123456789abcdef\n", "bob fedcba9876543210\n"
+	for _, c := range []struct{ line, from, to, want string }{
+		{"auth bearer file", first, first + second, "[hint: added to the file file: bob]"},
+		{"auth bearer file", first + second, second, "[hint: removed from the file file: ann]"},
+		{"auth bearer file", first, strings.Replace(first, "0", "1", 1), "[hint: another key in the file file: ann]"},
+		{"health_password_file file", first, second, "[]"},
+		{"path / deny if header Via in file", first, second, "[]"},
+	} {
+		with := func(contents string) *state.Files {
+			return &state.Files{Main: "site", Texts: map[string][]byte{"site": []byte(c.line)}, Data: map[string][]byte{"file": []byte(contents)}}
+		}
+		d := &Draft{current: with(c.from), Files: with(c.to)}
+		d.tellOfUsers(false)
+		if fmt.Sprint(d.Notices) != c.want {
+			t.Errorf("%+v: got %v", c, d.Notices)
+		}
+	}
+}
+
 func TestAnApplyNeverIgnoresTheRemovalOfAUser(t *testing.T) {
 	for _, c := range []struct {
 		local, replaced string

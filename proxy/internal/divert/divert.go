@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/textset"
 	"pen/state"
 )
 
@@ -27,8 +28,9 @@ type methodTest struct {
 }
 
 type headerTest struct {
-	line       int
-	name, text string
+	line int
+	name string
+	text *textset.Set
 }
 
 // New compiles the conditions of lines.
@@ -38,7 +40,7 @@ func New(lines state.Diverts) *Table {
 		if d.Methods != "" {
 			t.methods = append(t.methods, methodTest{i, strings.Fields(d.Methods)})
 		} else {
-			t.headers = append(t.headers, headerTest{i, d.Header, d.Text})
+			t.headers = append(t.headers, headerTest{i, d.Header, textset.Of(d.Text)})
 		}
 	}
 	return t
@@ -73,20 +75,10 @@ func (t *Table) firstByHeader(head []byte, first int) int {
 	}
 	for name, value := range http1.Fields(head) {
 		for i := range t.headers {
-			if test := &t.headers[i]; test.line < first && http1.EqualFold(name, test.name) && containsFold(value, test.text) {
+			if test := &t.headers[i]; test.line < first && http1.EqualFold(name, test.name) && test.text.OccursIn(value) {
 				first = test.line
 			}
 		}
 	}
 	return first
-}
-
-// containsFold reports whether text occurs in value, ignoring the case of ASCII letters.
-func containsFold(value []byte, text string) bool {
-	for ; len(value) >= len(text); value = value[1:] {
-		if http1.EqualFold(value[:len(text)], text) {
-			return true
-		}
-	}
-	return false
 }

@@ -44,13 +44,8 @@ type user struct {
 // Parse reads lines of NAME:HASH. A file without any is valid, and admits nobody. A HASH that begins
 // with ! or * locks its user, as in /etc/shadow: the name then counts as unknown.
 func Parse(text []byte) (*File, error) {
-	f, number := &File{users: map[string]*user{}, locked: map[string]bool{}}, 0
-	lines := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(plaintext.OfJoined(text))
-	for line := range strings.Lines(lines) {
-		number++
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
-			continue
-		}
+	f := &File{users: map[string]*user{}, locked: map[string]bool{}}
+	for number, line := range plaintext.Entries(text) {
 		if err := f.add(line); err != nil {
 			return nil, fmt.Errorf("line %d: %w", number, err)
 		}

@@ -87,7 +87,7 @@ func (d *Decision) Resume(entry *Service, verdict *forwardauth.Verdict, err erro
 	w.checks = slices.Delete(w.checks, 0, 1)
 	switch {
 	case err != nil:
-		d.Destination = line.failure(entry, err)
+		d.Destination = line.failure(entry, authUnavailable, err)
 	case !verdict.Admits && line.Kind == state.RestrictForward:
 		d.Destination = line.refusal(verdict.Refusal)
 	case !verdict.Admits:

@@ -107,7 +107,7 @@ func TestAMissingPasswordFileIsReported(t *testing.T) {
 func TestOnlyLocalPasswordFilesAreWatched(t *testing.T) {
 	stored := state.SetRestriction{Service: "front", Rule: state.Restriction{Path: "/c", Kind: state.RestrictBasic, Value: "stored:admins"}}
 	s := newSite(t, "path /a auth basic /users; path /b auth basic /users; path /d deny", stored)
-	equal(t, "files", len(s.services["front"].LocalUsers()), 1)
+	equal(t, "files", len(s.services["front"].LocalFiles()), 1)
 }
 
 func TestWhatAListenerLeadsTo(t *testing.T) {

@@ -32,8 +32,9 @@ type Destination struct {
 	Answerer *Service        // the service whose settings give pen's response; nil: the entry
 	Response *http1.Response // pen's response; nil for an ACME challenge that has yet to be looked up
 	Err      error           // why pen answers the request itself, in detail, for the log; may be nil
-	User     string          // the user whom a remembered password has authenticated
+	User     string          // the user whom a key or a remembered password has authenticated
 	Reason   Reason          // why pen answers the request itself
+	WrongKey bool            // `auth bearer` has refused the key that the request has
 
 	diverted bool         // a `divert` line has chosen the target
 	strip    int32        // how many leading bytes of the path the server does not get
@@ -47,7 +48,7 @@ type Reason uint8
 // The reasons. The zero value means that the request goes to a server.
 const (
 	ACMEChallenge Reason = iota + 1 // the request is for a challenge of ACME
-	AuthFailed                      // an auth check has no verdict
+	AuthFailed                      // an auth check has no verdict, or a line lacks its file
 	BadRequest                      // the host or the path has no clear meaning
 	Banned                          // the client is banned
 	BodyTooLarge                    // the body exceeds body_max

@@ -18,6 +18,7 @@ import (
 	"pen/proxy/internal/forwardauth"
 	"pen/proxy/internal/htpasswd"
 	"pen/proxy/internal/http1"
+	"pen/proxy/internal/linefile"
 	"pen/proxy/internal/policy"
 	"pen/state"
 )
@@ -47,10 +48,21 @@ const (
 	otherChallenge = "/.well-known/acme-challenge/its-0123456789abcdefghij"
 )
 
-// passwordFiles are the files of `auth basic`. ann's password is secret, and bob's is other.
-var passwordFiles = map[string]string{
-	"/users":  "ann:$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/\nbob:$apr1$abcdefgi$T.W70a/YtrS7s58/Qa8ho0\n",
-	"/admins": "bob:$apr1$abcdefgi$T.W70a/YtrS7s58/Qa8ho0\n",
+// lineFiles are the files of `path` and `auth`. ann's password is secret, and bob's is other.
+var lineFiles = map[string]string{
+	"/keys":     "shop 0123456789abcdef\n",
+	"/crawlers": "GPTBot\nCCBot\n" + otherCrawlers(198),
+	"/users":    "ann:$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/\nbob:$apr1$abcdefgi$T.W70a/YtrS7s58/Qa8ho0\n",
+	"/admins":   "bob:$apr1$abcdefgi$T.W70a/YtrS7s58/Qa8ho0\n",
+}
+
+// otherCrawlers returns n lines with names that begin with all letters.
+func otherCrawlers(n int) string {
+	var lines strings.Builder
+	for i := range n {
+		fmt.Fprintf(&lines, "%c%c%cspider%d\n", 'a'+i%26, 'a'+i*7%25, 'a'+i*11%23, i)
+	}
+	return lines.String()
 }
 
 // site is a configuration in force, without listeners and servers.
@@ -59,7 +71,7 @@ type site struct {
 	services map[string]*policy.Service
 	backends map[string]*backend.Service
 	changes  map[string]policy.Change
-	users    map[string]*users // the password files of this configuration, by name
+	files    map[string]*lineFile // the files of this configuration, by name
 	lists    *acl.Lists
 	log      bytes.Buffer
 
@@ -97,7 +109,7 @@ func (s *site) configure(lines string, more ...state.Op) {
 		}
 	}
 	s.buildErr = nil
-	s.users = map[string]*users{}
+	s.files = map[string]*lineFile{}
 	for _, sv := range view.Services {
 		change, err := s.services[sv.Name].Build(view, sv, s.sources(view, sv))
 		s.buildErr = errors.Join(s.buildErr, err)
@@ -136,7 +148,7 @@ func (s *site) sources(view *state.View, sv *state.Service) *policy.Sources {
 			}
 			return s.services[name]
 		},
-		Users:      s.openUsers,
+		File:       s.openFile,
 		Lists:      s.lists,
 		HasACMEDir: sv.HTTP.ACMEDir != "",
 		Challenges: s.challenges,
@@ -148,28 +160,29 @@ func (s *site) answerChallenges() {
 	s.challenges = map[string]string{ownChallenge[strings.LastIndex(ownChallenge, "/")+1:]: "proof"}
 }
 
-type users struct{ file *htpasswd.File }
+type lineFile struct{ contents *linefile.Contents }
 
-func (u *users) Current() *htpasswd.File { return u.file }
+func (f *lineFile) Current() *linefile.Contents { return f.contents }
 
 var errNoFile = errors.New("no such file")
 
-func (s *site) openUsers(name string, old policy.Users) (policy.Users, error) {
-	text, ok := passwordFiles[strings.Replace(name, "stored:", "/", 1)]
+func (s *site) openFile(line state.Restriction, old policy.LineFile) (policy.LineFile, error) {
+	name := line.File()
+	text, ok := lineFiles[strings.Replace(name, "stored:", "/", 1)]
 	if !ok {
-		return &users{}, errNoFile
+		return &lineFile{}, errNoFile
 	}
-	if s.users[name] == nil {
-		file, err := htpasswd.Parse([]byte(text))
+	if s.files[name] == nil {
+		contents, err := linefile.Parse(linefile.KindOf(line), []byte(text))
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		s.users[name] = &users{file}
+		s.files[name] = &lineFile{contents}
 	}
 	if old != nil {
-		s.users[name].file.Inherit(old.Current())
+		s.files[name].contents.Inherit(old.Current())
 	}
-	return s.users[name], nil
+	return s.files[name], nil
 }
 
 func password(nameAndPassword string) string {

@@ -365,8 +365,9 @@ function checkLabels(s) {
   return v?.check ? [[v.check + onPort(sharesCheckPort(s) && v.check_port), ""]] : [];
 }
 
-const accessWords = { closed: "closed", listed_clients: "listed clients only", sign_in: "needs a sign-in" };
-const pathLabel = ({ path, access }) => [`${path === "/" ? "all paths" : path}: ${accessWords[access] ?? access}`, ""];
+const accessWords = { closed: "closed", listed_clients: "listed clients only", sign_in: "needs a sign-in", key: "needs a key" };
+const conditionWords = (condition) => (condition ? ` ${condition.replace(/^(if|unless) client$/, "$1 the client is listed").replace(/^if header (.*)/, "depending on the header $1")}` : "");
+const pathLabel = ({ path, access, condition }) => [`${path === "/" ? "all paths" : path}: ${accessWords[access] ?? access}${conditionWords(condition)}`, ""];
 
 function showSetup(e, s, n) {
   const groups = [

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"pen/proxy/internal/linefile"
+	"pen/state"
 )
 
 func writeUsers(t *testing.T, file string, names ...string) {
@@ -24,10 +27,10 @@ func TestAFileOfUsersIsReadAgainOnlyAfterItHasSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "users")
 		writeUsers(t, file, "ann")
-		users, _ := openUserFile(fileKeyOf(nil, file))
+		users, _ := openLineFile(lineFileKey{fileKeyOf(nil, file), linefile.Users})
 		wantReload := func(when string, want bool) {
 			t.Helper()
-			time.Sleep(userCheckEvery)
+			time.Sleep(lineFileCheckEvery)
 			if got := users.needsReload(); got != want {
 				t.Errorf("reload %s: got %t, want %t", when, got, want)
 			}
@@ -42,14 +45,14 @@ func TestAFileOfUsersIsReadAgainOnlyAfterItHasSettled(t *testing.T) {
 	})
 }
 
-func TestCheckUsersCountsTheUsersOrNamesTheFault(t *testing.T) {
+func TestCheckLineFileCountsTheUsersOrNamesTheFault(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users")
 	writeUsers(t, file, "ann", "bob")
-	if got, err := CheckUsers(nil, file); got != 2 || err != nil {
+	if got, err := CheckLineFile(nil, state.Restriction{Kind: state.RestrictBasic, Value: file}); got != 2 || err != nil {
 		t.Errorf("got %d, %v, want 2 users", got, err)
 	}
 	writeUsers(t, file, "ann", "ann")
-	if got, err := CheckUsers(nil, file); err == nil {
+	if got, err := CheckLineFile(nil, state.Restriction{Kind: state.RestrictBasic, Value: file}); err == nil {
 		t.Errorf("with a repeated name: got %d users, want an error", got)
 	}
 }

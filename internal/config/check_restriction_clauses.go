@@ -1,0 +1,87 @@
+package config
+
+import (
+	"slices"
+	"strings"
+
+	"pen/state"
+)
+
+// clause reports a condition of r, a line of s, that does not act as it reads.
+func (c *checks) clause(at position, s *setting, r state.Restriction) {
+	if i := slices.IndexFunc(r.Identity(), beginsClause); i >= 0 {
+		c.refusef(at, "%s: `%s` is no valid condition, and would name headers: write method and METHOD in capitals, or client LIST",
+			at.word, strings.Join(r.Identity()[i:], " "))
+	}
+	if r.When.IsZero() {
+		return
+	}
+	if r.When.Header != "" {
+		c.clauseHeader(at, s, r.When.Condition)
+	}
+	if i, found := s.Restrictions.Find(r.Head()); found && isSameWithoutClause(r, s.Restrictions[i]) {
+		// A warning, since commands must add the narrower line before they remove the wider one.
+		what := at.word + " has no effect beside the same line without a condition: remove that with `no " + r.Head() + "`"
+		f := c.finding(false, c.positions[at], inService(s.Name, what))
+		f.Idle = true
+		c.findings = append(c.findings, f)
+	}
+}
+
+func isSameWithoutClause(r, other state.Restriction) bool {
+	r.When = state.Clause{}
+	return r == other
+}
+
+// whyNoAllowList returns why the list of a `client` condition cannot serve as one, as the part of the message
+// that follows the line's subject. It returns "" if it can.
+func (c *checks) whyNoAllowList(l state.List) string {
+	switch {
+	case !c.hasEntries(l):
+		return "needs an access list with entries: acl " + l.String() + " permit ADDRESS"
+	case !c.View.IsAllowList(l):
+		return "needs an access list that refuses unlisted clients, of IPv4 and IPv6: name the clients with `acl " + l.String() + " permit ADDRESS`, " +
+			"and put deny entries first; a block list belongs in client_acl"
+	}
+	return ""
+}
+
+// clauseHeader refuses a header whose value an operator would take for that of pen, or of a gateway.
+func (c *checks) clauseHeader(at position, s *setting, condition state.Condition) {
+	c.headerPhrase(at, at.word, condition, "write a line for each, or list them in a file")
+	name, listeners := condition.Header, s.listeners()
+	isReserved := func(r state.Restriction) bool { return slices.ContainsFunc(r.Reserved(), condition.IsAbout) }
+	for _, on := range append(slices.Clip(listeners), s.Service) {
+		switch {
+		case slices.ContainsFunc(on.Restrictions, isReserved):
+			c.refusef(at, "%s: auth forward reserves %s, and the condition would see only what the client has sent: test another header", at.word, name)
+		case dropsHeader(on, name):
+			c.refusef(at, "%s can never match, since a client's %s is dropped: test another header, or write `http_forwarded append` behind a trusted proxy", at.word, name)
+		case hasRequestRule(on, name, state.HeaderSet, state.HeaderAdd) && !condition.IsAbout("Host"):
+			c.refusef(at, "%s: service %s sets %s, and the condition would see only what the client has sent: test another header", at.word, on.Name, name)
+		default:
+			continue
+		}
+		return
+	}
+}
+
+// remainingClauses warns of a `no path` or `no auth` in a file that removes nothing, while lines with other
+// conditions stay.
+func (c *checks) remainingClauses(statements []Statement) {
+	written := map[position]bool{}
+	for i := range statements {
+		line := &statements[i]
+		if !line.restricts() || line.context != InFile {
+			continue
+		}
+		at := line.subject()
+		if line.No && !written[at] && !line.inherited {
+			r, _ := line.restriction() // the parser has checked it
+			if others := otherClauses(serviceOr(c.View, line.Service), r); others != "" {
+				c.warnf(at, "no %s removes nothing, and leaves %s: name the line's condition", at.word, others)
+			}
+		}
+		written[at] = true
+	}
+}

@@ -1,0 +1,260 @@
+package config
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"pen/state"
+)
+
+const conditional = `acl office permit 192.0.2.0/24
+service front
+listen 80
+http
+route a.test a
+route b.test b
+path / deny if method TRACE
+service a
+path /api deny unless method GET
+path /api deny if header X-Debug
+path / deny if header User-Agent in /Crawlers except /robots.txt
+path /login request_rate 1/60 count if header User-Agent Old Bot/1.0;
+path /admin client_acl office unless method OPTIONS GET
+auth basic /users unless client office except /hook
+auth forward sso /check Remote-User if method PUT
+server a 10.0.0.1:80
+service b
+auth bearer /keys unless method OPTIONS
+server b 10.0.0.2:80
+service sso
+server c 10.0.0.3:80
+`
+
+func examined(t *testing.T, text string) Report {
+	t.Helper()
+	statements := read(t, text)
+	return Checker{}.Examine(plan(t, statements), statements)
+}
+
+func TestConditionsAreReadAndWritten(t *testing.T) {
+	first := planned(t, conditional)
+	query, _ := ParseControl("service a path")
+	equal(t, "lines", query.Reply(first.View, nil), `auth forward sso /check Remote-User if method PUT
+auth basic /users unless client office except /hook
+path / deny if header User-Agent in /Crawlers except /robots.txt
+path /admin client_acl office unless method OPTIONS GET
+path /api deny if header X-Debug
+path /api deny unless method GET
+path /login request_rate 1/60 count if header User-Agent Old Bot/1.0;
+`)
+	if report := examined(t, conditional); len(report) > 0 {
+		t.Errorf("got %v", report)
+	}
+	if ops := state.Diff(first.View, planned(t, writtenPlan(t, first)).View); len(ops) > 0 {
+		t.Errorf("written and read, it differs by %v", ops)
+	}
+}
+
+func TestRemovalNamesTheCondition(t *testing.T) {
+	first := planned(t, conditional)
+	for removal, line := range map[string]string{
+		"no path /api deny unless method HEAD GET":            "path /api deny unless method GET",
+		"no path /api deny if header x-debug":                 "path /api deny if header X-Debug",
+		"no path / deny if header user-agent in /Crawlers":    "path / deny if header User-Agent in /Crawlers except /robots.txt",
+		"no auth unless client office":                        "auth basic /users unless client office except /hook",
+		"no path / auth if method PUT":                        "auth forward sso /check Remote-User if method PUT",
+		"no path /admin client_acl unless method GET OPTIONS": "path /admin client_acl office unless method OPTIONS GET",
+	} {
+		second := planned(t, conditional+"service a "+removal+"\n")
+		ops := state.Diff(first.View, second.View)
+		if len(ops) != 1 {
+			t.Fatalf("%s: got %v, want one operation", removal, ops)
+		}
+		equal(t, removal, Differences(first.View, second.View), []Difference{{"service a " + line, false, Subjects(ops[0])}})
+	}
+	for command, want := range map[string]string{
+		"no auth":                            "the service has `auth if method PUT` and `auth unless client office`",
+		"no path /api deny if method GET":    "the service has `path /api deny if header x-debug` and",
+		"no path / client_acl if method GET": `no line "path / client_acl if method GET"`,
+		"no path / client_acl":               "<nil>",
+		"no auth unless client office":       "<nil>",
+	} {
+		s, _ := ParseControl("service a " + command)
+		if _, err := (Planner{View: first.View}).Ops(t.Context(), s); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", command, err, want)
+		}
+	}
+}
+
+func TestAConditionalLineStandsForNoOther(t *testing.T) {
+	const wide, narrow = "auth basic /users", "auth basic /users unless method GET"
+	var d Draft
+	for service, line := range map[string]string{"a": wide, "b": wide, "c": narrow} {
+		if err := d.Add(service, strings.Fields(line)...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	equal(t, "lines for defaults", len(d.common()), 0)
+
+	saved := read(t, wide)
+	saved[0].generated = true
+	for option, want := range map[string]int{"auth basic /others": 0, narrow: 1} {
+		line := &CommandLine{Statements: read(t, option)}
+		equal(t, "saved lines beside the option "+option, len(line.WithoutOverridden(saved)), want)
+	}
+}
+
+func TestMistakesInConditions(t *testing.T) {
+	for line, want := range map[string]string{
+		"path /a deny if":                                "after if or unless, write",
+		"path /a deny if method":                         "after if or unless, write",
+		"path /a deny if src 10.0.0.1":                   "after if or unless, write",
+		"path /a deny if client a b":                     "after if or unless, write",
+		"path /a deny if client 10.0.0.1":                "not an address",
+		"path /a deny if client 10.0.0.0/8":              "not an address",
+		"path /a deny if client ::1":                     "not an address",
+		"path /a deny if method put":                     "in capitals",
+		"path /a deny if method PUT,POST":                "is not a method",
+		"path /a deny if method PUT OR POST":             "one condition",
+		"path /a deny if header A b unless client a":     "one condition",
+		"path /a deny if header A b or c":                "one condition",
+		"path /a deny if header A in":                    "with one file",
+		"path /a deny if header A in b c":                "with one file",
+		"path /a deny unless header A secret":            "a client chooses its headers",
+		"path /a request_rate 1/1 unless header A":       "a client chooses its headers",
+		"path /a client_acl a if header A":               "a client chooses its headers",
+		"auth basic a if header A in b":                  "a client chooses its headers",
+		"auth forward sso / if header A in /b":           "a client chooses its headers",
+		"auth basic unless client office":                "write auth basic FILE",
+		"auth bearer a b":                                "write auth basic FILE",
+		"path /a deny except /a/b unless method GET":     "before except",
+		"no auth basic a":                                "write no auth, and then only",
+		"no path /a deny if method GET except /a/b":      "write no path /a deny, and then only",
+		"path /a deny if header X-Forwarded-For 1.2.3.4": "cannot be tested",
+	} {
+		if _, reply := ParseControl(line); reply == nil || !strings.Contains(reply.Text, want) {
+			t.Errorf("%s: got %v, want %q", line, reply, want)
+		}
+	}
+}
+
+func TestNamesThatAreNowKeywordsKeepTheirMeaning(t *testing.T) {
+	for line, want := range map[string]state.Restriction{
+		"path /a client_acl if":             {Path: "/a", Kind: state.RestrictACL, Value: "if"},
+		"auth forward unless / A":           {Kind: state.RestrictForward, Value: "unless", URI: "/", Headers: "A"},
+		"auth forward sso / if A":           {Kind: state.RestrictForward, Value: "sso", URI: "/", Headers: "if A"},
+		"auth forward a / if header B":      {Kind: state.RestrictForward, Value: "a", URI: "/", Headers: "if header B"},
+		"path /a client_acl if if client 3": {Path: "/a", Kind: state.RestrictACL, Value: "if", When: state.Clause{Client: "3"}},
+	} {
+		got, _ := read(t, line)[0].restriction()
+		equal(t, line, got, want)
+	}
+}
+
+func TestFindingsAboutConditions(t *testing.T) {
+	const (
+		wrong = "error"
+		fault = "fault"
+		hint  = "warning"
+	)
+	for _, c := range []struct{ more, kind, want string }{
+		{"no acl office\nservice a no path /admin client_acl unless method GET OPTIONS", wrong, "needs an access list with entries"},
+		{"acl bad deny 10.0.0.1\nservice b path /a deny unless client bad", wrong, "refuses unlisted clients"},
+		{"acl bad deny 10.0.0.1\nservice b path /a deny if client bad", wrong, "refuses unlisted clients"},
+		{"acl office deny 0.0.0.0/0", wrong, "refuses unlisted clients"},
+		{"acl office deny all", "", ""},
+		{"service front listen /run/a\nservice a no path /admin client_acl unless method GET OPTIONS\n" +
+			"service a no path /login request_rate if header User-Agent Old Bot/1.0;", wrong, "cannot test clients on a Unix socket"},
+		{"service a auth basic /other unless client office", wrong, "auth unless client office is set twice"},
+		{"service a auth basic /other if client office", "", ""},
+		{"service b path /a auth forward sso / unless clinet office", fault, "`unless clinet office` is no valid condition"},
+		{"service b path / deny if header X-Real-IP 10.", fault, "can never match"},
+		{"service a path / deny if header Remote-User eve", fault, "auth forward reserves Remote-User"},
+		{"service b path / deny if header Remote-User eve", "", ""},
+		{"service front header request set X-Debug 1", fault, "service front sets X-Debug"},
+		{"service b path / deny if header User-Agent GPTBot CCBot", hint, "is one phrase"},
+		{"service b auth bearer /keys", hint, "no effect beside the same line without a condition"},
+		{"service b auth bearer /more", "", ""},
+		{"service b no auth", hint, "no auth removes nothing, and leaves `auth unless method OPTIONS`"},
+		{"service b auth bearer /keys\nservice b no auth", "", ""},
+	} {
+		report := examined(t, conditional+c.more+"\n")
+		kind := ""
+		for _, f := range report {
+			if strings.Contains(f.What, c.want) {
+				kind = f.Severity
+				if f.Strict {
+					kind = fault
+				}
+			}
+		}
+		if kind != c.kind {
+			t.Errorf("%q: got %v, want the %s %q", c.more, report, c.kind, c.want)
+		}
+	}
+}
+
+func TestPasswordAndKeyCannotCoverOneRequest(t *testing.T) {
+	const site = "acl office permit 192.0.2.0/24\nservice front\nlisten 80\nhttp\nserver a 10.0.0.1:80\n%s\n" +
+		"service other\nserver c 10.0.0.3:80\nservice to\nserver b 10.0.0.2:80\n%s\n"
+	const byName = "route a.test to\n"
+	for _, c := range []struct {
+		front, to string
+		want      int
+	}{
+		{byName, "auth basic /u\npath /api auth bearer /k", 1},
+		{byName, "auth bearer /k\npath /admin auth basic /u", 1},
+		{byName, "auth basic /u\npath /api auth basic /v", 0},
+		{byName, "auth bearer /k\npath /api auth bearer /l", 0},
+		{byName, "auth basic /u except /api\npath /api auth bearer /k", 0},
+		{byName, "auth basic /u except =/api\npath /api auth bearer /k", 1},
+		{byName, "auth basic /u except /api/v1\npath /api auth bearer /k", 1},
+		{byName, "auth basic /u except /api\npath /api* auth bearer /k", 1},
+		{byName, "path /api auth basic /u\npath /apiary auth bearer /k", 0},
+		{byName, "path /api auth basic /u\npath /API.v2 auth bearer /k", 1},
+		{byName, "path /api* auth basic /u\npath /apiary auth bearer /k", 1},
+		{byName, "path /*.php auth basic /u\npath /api auth bearer /k", 1},
+		{byName, "auth basic /u if method GET\nauth bearer /k unless method GET", 0},
+		{byName, "auth basic /u if client office\nauth bearer /k unless client office", 0},
+		{byName, "auth basic /u if client office\nauth bearer /k unless method GET", 1},
+		{byName + "auth basic /u", "auth bearer /k", 1},
+		{byName + "auth bearer /k", "auth basic /u", 1},
+		{"divert method PUT to\nauth basic /u", "auth bearer /k", 1},
+		{"route */api to\npath /admin auth basic /u", "auth bearer /k", 0},
+		{"route */api to\nauth basic /u except /api", "auth bearer /k", 0},
+		{"route */api to strip\npath /api/a auth basic /u", "path /a auth bearer /k", 1},
+		{"route */api to strip\npath /api/b auth basic /u", "path /a auth bearer /k", 0},
+		{byName + "route a.test/api other\npath /api auth bearer /k", "auth basic /u", 0},
+		{byName + "route b.test/api other\npath /api auth bearer /k", "auth basic /u", 1},
+	} {
+		report := examined(t, fmt.Sprintf(site, c.front, c.to))
+		if got := strings.Count(fmt.Sprint(report.Lenient().Err()), "both a password and a key"); got != c.want {
+			t.Errorf("%q and %q: got %v, want %d errors", c.front, c.to, report, c.want)
+		}
+	}
+}
+
+func TestRevisionHasTheFilesOfKeysAndTexts(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"site.conf": "auth bearer keys unless method GET\npath / deny if header A in bots except /a\npath /b deny if header A keys\n" +
+			"path /c deny if header A in bots\nno path /c deny if header A in bots\nno path /d deny if header A in gone\n",
+		"keys": "k", "bots": "b",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	statements, files, err := ReadRevision("site.conf", directory(dir))
+	if err != nil {
+		t.Fatal(err)
+	}
+	equal(t, "files", files.Data, map[string][]byte{"keys": []byte("k"), "bots": []byte("b")})
+	equal(t, "files of keys", []string{statements[0].KeyFile(), statements[1].KeyFile()}, []string{"stored:keys", ""})
+	query, _ := ParseControl("path")
+	equal(t, "lines", query.Reply(plan(t, statements).View, nil),
+		"auth bearer stored:keys unless method GET\npath / deny if header A in stored:bots except /a\npath /b deny if header A keys\n")
+}

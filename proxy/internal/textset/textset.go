@@ -1,0 +1,112 @@
+// Package textset reports whether a header's value contains one of many texts, whatever the case of its
+// ASCII letters. A search takes time in proportion to the value's length, and allocates nothing.
+package textset
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/coregx/ahocorasick"
+
+	"pen/internal/base/plaintext"
+)
+
+// Bounds of a file. The automaton takes up to 512 bytes for each byte of an ASCII text, so the sum of the
+// lengths is bounded too.
+const (
+	maxTexts      = 10_000
+	maxTextBytes  = 512
+	maxTotalBytes = 256 << 10
+)
+
+// window is how many bytes of a value are put into lower case and searched at a time. Windows overlap by
+// less than maxTextBytes, so no byte is read more than twice.
+const window = 2 * maxTextBytes
+
+// Set is some texts. It is immutable. The zero value has none.
+type Set struct {
+	automaton *ahocorasick.Automaton
+	texts     []string // in lower case, sorted, and without duplicates
+	longest   int
+}
+
+// Of returns the set of one text, of up to 512 bytes. The empty text occurs in every value.
+func Of(text string) *Set { return build([]string{text}) }
+
+// Parse reads a file with a text on each line. It skips blank lines and those that begin with #, and
+// removes the blanks around a text and a comment after it. No error quotes the file.
+func Parse(contents []byte) (*Set, error) {
+	var texts []string
+	total := 0
+	for number, line := range plaintext.Entries(contents) {
+		text := withoutComment(line)
+		texts = append(texts, text)
+		total += len(text)
+		switch {
+		case len(text) > maxTextBytes:
+			return nil, fmt.Errorf("line %d: a text has at most %d bytes: put each on a line of its own", number, maxTextBytes)
+		case strings.ContainsFunc(text, isControl):
+			return nil, fmt.Errorf("line %d: a text has no control characters: save the file as plain text", number)
+		case len(texts) > maxTexts, total > maxTotalBytes:
+			return nil, fmt.Errorf("line %d: a file has at most %d texts, of %d KiB together: shorten it", number, maxTexts, maxTotalBytes>>10)
+		}
+	}
+	return build(texts), nil
+}
+
+func isControl(r rune) bool { return r != '\t' && unicode.IsControl(r) }
+
+// withoutComment cuts a line at the first word that begins with #, as in a configuration file.
+func withoutComment(line string) string {
+	line, _, _ = strings.Cut(line, " #")
+	line, _, _ = strings.Cut(line, "\t#")
+	return strings.TrimSpace(line)
+}
+
+func build(texts []string) *Set {
+	s := &Set{}
+	for _, text := range texts {
+		s.texts = append(s.texts, string(lower(make([]byte, len(text)), []byte(text))))
+		s.longest = max(s.longest, len(text))
+	}
+	slices.Sort(s.texts)
+	s.texts = slices.Compact(s.texts)
+	// Build fails only without texts, or for the empty one. Neither needs an automaton.
+	s.automaton, _ = ahocorasick.NewBuilder().SetMatchKind(ahocorasick.LeftmostFirst).AddStrings(s.texts).Build()
+	return s
+}
+
+// Texts returns the texts in lower case, sorted. The caller must not change the result.
+func (s *Set) Texts() []string { return s.texts }
+
+// OccursIn reports whether value contains one of the texts.
+func (s *Set) OccursIn(value []byte) bool {
+	if s.automaton == nil {
+		return len(s.texts) > 0
+	}
+	var room [window]byte
+	for {
+		// IsMatch would search the rest of the value for each first letter, again and again.
+		if _, found := s.automaton.Find(lower(room[:], value), 0); found {
+			return true
+		}
+		if len(value) <= window {
+			return false
+		}
+		value = value[window-(s.longest-1):]
+	}
+}
+
+// lower copies as much of text as fits into room, with ASCII letters in lower case, and returns the copy.
+func lower(room, text []byte) []byte {
+	room = room[:min(len(room), len(text))]
+	for i, c := range text[:len(room)] {
+		if 'A' <= c && c <= 'Z' {
+			c += 'a' - 'A'
+		}
+		room[i] = c
+	}
+	return room
+}
