@@ -147,15 +147,24 @@ func (f *frontend) decideForAll(rules []*rule, q request) decision {
 			return all[class].outcome == main.outcome || (!all[class].isRefusal() && !all[0].isRefusal())
 		})
 	}
+	main.guards = nil
+	if !main.isRefusal() && main.answer != toHTTPS { // `path` and `auth` do not cover `redirect https`
+		main.guards = f.mergeGuards(all)
+	}
+	main.guardKey = keyOfGuards(main.guards)
 	return main
 }
 
 // restrict adds the line `KEYWORD LIST` to a service, with an access list that admits c. It adds
-// nothing if c is everybody. Services with equal lists share one.
+// nothing if c is everybody.
 func (f *frontend) restrict(s *service, keyword string, c clients) {
-	if c == "" {
-		return
+	if c != "" {
+		s.say(s.at, keyword, f.listOf(s, c))
 	}
+}
+
+// listOf returns the name of an access list for s that admits c. Services with equal lists share one.
+func (f *frontend) listOf(s *service, c clients) string {
 	h, entries := f.h, f.entries(c)
 	key := func() string { return strings.Join(entries, "\n") }
 	if h.listByEntries[key()] == "" && (len(h.listNames) >= state.MaxNamedACLs-1 || len(entries) >= state.MaxACLEntries) {
@@ -170,7 +179,7 @@ func (f *frontend) restrict(s *service, keyword string, c clients) {
 			f.to.head = append(f.to.head, line{config.Pos{File: s.at.File}, strings.Fields("acl " + name + " " + e)})
 		}
 	}
-	s.say(s.at, keyword, name)
+	return name
 }
 
 // parseNetwork parses ADDRESS, ADDRESS/LENGTH or ADDRESS/MASK.

@@ -8,12 +8,9 @@ import (
 )
 
 // listFile returns the lines of a file that s names, without comments and empty lines. If the file
-// cannot be read, it adds a blocking note and returns false. A relative name is also tried beside the
-// configuration.
+// cannot be read, it adds a blocking note and returns false.
 func (h *haproxy) listFile(s *statement, name string) (lines []string, ok bool) {
-	if _, err := os.Stat(name); err != nil && !filepath.IsAbs(name) {
-		name = filepath.Join(filepath.Dir(s.at.File), name)
-	}
+	name = listPath(s, name)
 	var list *source
 	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
 		list, _ = readSource(name)
@@ -29,6 +26,14 @@ func (h *haproxy) listFile(s *statement, name string) (lines []string, ok bool) 
 		}
 	}
 	return lines, true
+}
+
+// listPath returns where a file is that s names. A relative name is also tried beside the configuration.
+func listPath(s *statement, name string) string {
+	if _, err := os.Stat(name); err != nil && !filepath.IsAbs(name) {
+		return filepath.Join(filepath.Dir(s.at.File), name)
+	}
+	return name
 }
 
 // certificateList returns the certificates of a crt-list.

@@ -165,6 +165,7 @@ func (h *haproxy) serve(to *setup, p *proxy) {
 	}
 	for key, s := range f.targets {
 		key.clients = ""
+		key.guardKey = ""
 		if f.targets[key] != nil && f.targets[key] != s {
 			s.name += "-restricted"
 		}
@@ -211,6 +212,7 @@ func (f *frontend) admit(s *service, l *listener, served clients) {
 func (f *frontend) withoutRoutes(s *service, l *listener, d decision) {
 	h := f.h
 	f.admit(s, l, d.clients)
+	f.guard(s, d.guards)
 	if d.back != nil {
 		h.balance(s, f.proxy, d.back, l.port)
 	} else if d.by.to != nil {
@@ -316,6 +318,7 @@ func (f *frontend) target(d decision, l *listener) *service {
 		s.name += "-redirect"
 	}
 	f.restrict(s, "client_acl", d.clients)
+	f.guard(s, d.guards)
 	s.answer(d)
 	if d.headers != nil {
 		f.headerLines(s, f.reached[d.headers], inOrderOfEffect(d.headers))

@@ -101,7 +101,8 @@ func (f *frontend) planRoutes(l *listener) (all []plannedRoute) {
 
 // closes reports whether the route keeps some clients from the servers.
 func (r *plannedRoute) closes() bool {
-	return r.clients != "" || strings.HasPrefix(r.answer, "respond 4") || strings.HasPrefix(r.answer, "respond 5")
+	isGuarded := slices.ContainsFunc(r.guards, func(g guard) bool { return !g.testsHeader() })
+	return r.clients != "" || isGuarded || strings.HasPrefix(r.answer, "respond 4") || strings.HasPrefix(r.answer, "respond 5")
 }
 
 // closedFor returns the closing routes among wildcards that may share a host with the name.

@@ -86,7 +86,7 @@ func permits(file string, list state.List, client netip.Addr) bool {
 	others := true
 	for line := range strings.Lines(file) {
 		if w := strings.Fields(line); len(w) == 4 && w[0] == "acl" && w[1] == list.String() {
-			if network, _ := parseNetwork(w[3]); network.Contains(client) {
+			if network, _ := parseNetwork(w[3]); network.Contains(client) || w[3] == "all" {
 				return w[2] == "permit"
 			}
 			others = w[2] == "deny"

@@ -230,12 +230,15 @@ type outcome struct {
 	headers *proxy  // the backend whose header rules apply to the answer
 	strip   string  // the prefix that the path loses
 	clients clients // the clients that are admitted
+
+	guardKey string // see keyOfGuards
 }
 
 // decision is an outcome, and the rule that has led to it.
 type decision struct {
 	outcome
-	by *rule
+	by     *rule
+	guards []guard // refuse some of the requests that have this outcome
 }
 
 func (d decision) isRefusal() bool { return d.by.refuses || (d.back == nil && d.answer == "") }
@@ -258,6 +261,7 @@ func decide(rules []*rule, q request) (d decision) {
 			r.report(blockingIf(q.refusesSome, danger), "an earlier rule rewrites paths that `strip` leaves as they are, and this rule now tests them as the client sent them: "+
 				"add a `route` for each such path that matters")
 		}
+		var guards []guard
 		switch holds := r.when.holds(&q); {
 		case holds == no:
 			continue
@@ -265,15 +269,21 @@ func decide(rules []*rule, q request) (d decision) {
 			exception = r
 			continue
 		case holds == maybe:
-			r.reportUntestable()
-			diverted = diverted || r.to != nil
-			continue
+			var ok bool
+			guards, ok = r.guardsFor(q)
+			if !ok {
+				r.reportUntestable()
+				diverted = diverted || r.to != nil
+				continue
+			}
 		}
 		r.markApplied()
 		if exception != nil && exception.stage == r.stage && !r.accepts {
 			exception.report(danger, untestable+"the rules below now also apply to the requests that this one allowed")
 		}
 		switch {
+		case guards != nil:
+			d.guards = append(d.guards, guards...)
 		case r.accepts:
 			accepted = r.stage
 		case r.strip != nil:
@@ -281,7 +291,7 @@ func decide(rules []*rule, q request) (d decision) {
 			d.strip, samePath = d.strip+lost, samePath && exact
 		case r.slash != nil:
 			if answer := r.appendSlash(&q); answer != "" {
-				return decision{outcome{answer: answer}, r}
+				return decision{outcome{answer: answer}, r, d.guards}
 			}
 		case r.answer == toHTTPS && q.tls:
 			r.report(blocking, "`redirect https` applies to clients without TLS, so the others are served now")
@@ -292,7 +302,7 @@ func decide(rules []*rule, q request) (d decision) {
 			if diverted && strings.HasPrefix(r.answer, "redirect to") {
 				r.report(blocking, "the requests of a skipped use_backend get this redirect too, and may loop: add their routes")
 			}
-			d = decision{outcome{answer: r.answer}, r}
+			d = decision{outcome{answer: r.answer}, r, d.guards}
 			if r.section != q.proxy && slices.ContainsFunc(r.section.headers, headerRule.isAfterResponse) {
 				d.headers = r.section
 			}

@@ -15,7 +15,6 @@ func TestRefusalsFailClosed(t *testing.T) {
 	for _, c := range []translation{
 		{"path and address", "http-request deny if { path_beg /admin/ } !{ src 10.0.0.0/8 }", []string{"acl a permit 10.0.0.0/8\n", "route */admin/* a-restricted\n", "route * a\n", "service a-restricted\nclient_acl a\n", "!warning"}},
 		{"path and header", "http-request deny if { path_beg /admin/ } !{ hdr(key) 1 }", []string{"route * a\n", closed}},
-		{"password for a name", "http-request auth if { hdr(host) a.org } !{ http_auth(u) }", []string{closed}},
 		{"challenge", "http-request auth if { path /x }", []string{"route *=/x f-401\n", `WWW-Authenticate Basic realm="f"`, "!warning"}},
 		{"challenge with a realm", `http-request auth realm Staff\ only if { path /x }`, []string{`Basic realm="Staff only"`, "!warning"}},
 		{"challenge by address", "http-request auth unless { src 10.0.0.0/8 }", []string{"permit 10.0.0.0/8\n", "warning: http-request auth"}},
@@ -28,10 +27,10 @@ func TestRefusalsFailClosed(t *testing.T) {
 		{"tarpit", "http-request tarpit if { path /x }", []string{"route *=/x f-500\n", "warning: http-request tarpit"}},
 		{"regular expression", `http-request deny if { path_reg ^/admin/[0-9]+ }`, []string{"route * a\n", closed}},
 		{"part of a path", "http-request deny if { path_sub /.git }", []string{"route */.git* f-403\n", "get through now"}},
-		{"in a backend", "use_backend c if { hdr(host) c.org }; backend c; server s 10.0.0.3:80; http-request deny if METH_POST { path /x }", []string{closed}},
+		{"in a backend", "use_backend c if { hdr(host) c.org }; backend c; server s 10.0.0.3:80; http-request deny if { hdr(key) 1 } { path /x }", []string{closed}},
 		{"by a backend", "use_backend c if METH_POST { path /x }; backend c; http-request deny", []string{closed}},
 		{"backends by address", "frontend g; bind :81; use_backend a if { src 10.0.0.0/8 }; use_backend b if { src 192.0.2.1 }", []string{"permit 10.0.0.0/8", "!permit 192.0.2.1", "danger: use_backend"}},
-		{"nothing named", "http-request deny if METH_TRACE", []string{"!\nrespond", "danger: http-request deny", "get through now"}},
+		{"nothing named", "http-request deny if HTTP_1.0", []string{"!\nrespond", "danger: http-request deny", "get through now"}},
 		{"exception in doubt", "http-request allow if { hdr(key) 1 }; http-request deny if { path /x }", []string{"route *=/x f-403\n", "danger: http-request allow"}},
 		{
 			"before and after the PROXY header", "frontend g; bind :81 accept-proxy; default_backend b; tcp-request connection reject unless { src 10.5.0.0/24 }; tcp-request session reject if { src 192.0.2.1 }",
@@ -85,7 +84,7 @@ func TestLostProtectionBlocksTheStart(t *testing.T) {
 	} {
 		translation{text, text, []string{"UNRESOLVED (access) haproxy.cfg:10: "}}.run(t, "haproxy.cfg", twoBackends, "")
 	}
-	translation{"a line for each", "http-request deny if METH_PUT; http-request deny if METH_TRACE", []string{"UNRESOLVED (access) haproxy.cfg:10: ", "UNRESOLVED (access) haproxy.cfg:11: "}}.run(t, "haproxy.cfg", twoBackends, "")
+	translation{"a line for each", "http-request deny if HTTP_1.0; http-request deny if HTTP_URL_ABS", []string{"UNRESOLVED (access) haproxy.cfg:10: ", "UNRESOLVED (access) haproxy.cfg:11: "}}.run(t, "haproxy.cfg", twoBackends, "")
 	translation{"servers of its own", "use_backend c if { path_beg -i /c }; backend c; http-request del-header X-User; server s 10.0.0.3:80", []string{"!danger"}}.run(t, "haproxy.cfg", twoBackends, "")
 	translation{"stricter than before", "http-request deny unless { path_beg -i /open }", []string{"!danger"}}.run(t, "haproxy.cfg", twoBackends, "")
 }
