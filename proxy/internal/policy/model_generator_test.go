@@ -30,8 +30,9 @@ func (d dice) rarely(n int, all ...string) string { return onlyIf(d.oneIn(n), d.
 
 func (d dice) site() *modelSite {
 	s := &modelSite{clientFrom: d.oneIn(2)}
+	credentials := d.pick("basic", "basic", "bearer") // one site cannot have both for the same request
 	for _, name := range []string{"front", "app", "api"} {
-		s.services = append(s.services, d.service(name))
+		s.services = append(s.services, d.service(name, credentials))
 	}
 	for range d.IntN(4) {
 		r := d.route()
@@ -62,7 +63,7 @@ func (d dice) route() modelRoute {
 	return r
 }
 
-func (d dice) service(name string) *modelService {
+func (d dice) service(name, credentials string) *modelService {
 	sv := &modelService{
 		name:        name,
 		servers:     true,
@@ -74,20 +75,32 @@ func (d dice) service(name string) *modelService {
 	}
 	sv.abuse = sv.clientACL != "" && d.oneIn(2)
 	sv.respond = !sv.toHTTPS && d.oneIn(10)
-	for range d.IntN(3) {
-		l := d.line()
-		if !slices.ContainsFunc(sv.lines, func(o modelLine) bool { return o.path == l.path && o.restriction[:4] == l.restriction[:4] }) {
+	for range d.IntN(4) {
+		l := d.line(credentials)
+		replaces := func(o modelLine) bool {
+			return o.path == l.path && o.restriction[:4] == l.restriction[:4] && o.condition == l.condition
+		}
+		if !slices.ContainsFunc(sv.lines, replaces) {
 			sv.lines = append(sv.lines, l)
 		}
 	}
 	return sv
 }
 
-func (d dice) line() modelLine {
+func (d dice) line(credentials string) modelLine {
 	l := modelLine{
 		path: d.pick("/", "/admin", "/admin", "/app", "/app/admin", "/login"),
 		restriction: d.pick("deny", "deny", "client_acl office", "client_acl blocked",
 			"auth basic /users", "auth basic /admins", "auth forward sso /check Remote-User"),
+	}
+	if credentials == "bearer" && strings.HasPrefix(l.restriction, "auth basic") {
+		l.restriction = "auth bearer /keys"
+	}
+	if d.oneIn(2) {
+		l.condition = d.pick("if ", "unless ") + d.pick("method GET", "method PUT OPTIONS", "method HEAD POST", "client office")
+	}
+	if l.restriction == "deny" && d.oneIn(3) {
+		l.condition = "if header User-Agent " + d.pick("in /crawlers", "curl", "")
 	}
 	below := strings.TrimSuffix(l.path, "/")
 	l.except = d.rarely(3, below+"/hook", "="+below+"/hook", "/app/admin/hook")
@@ -98,7 +111,7 @@ func (d dice) line() modelLine {
 func (d dice) request() (_ *modelRequest, plain bool) {
 	r := &modelRequest{
 		peer:   d.pick(clerk, clerk, stranger, cdn, cdn, local),
-		method: d.pick("GET", "GET", "GET", "GET", "HEAD", "POST", "PUT", "put", "OPTIONS", "CONNECT"),
+		method: d.pick("GET", "GET", "GET", "GET", "HEAD", "POST", "PUT", "put", "Get", "OPTIONS", "CONNECT"),
 		host: cmp.Or(
 			d.rarely(12, "api.test:x", "api.test:]", "api..test", ".api.test", "api.test:80:80", "api.test%2e"),
 			d.pick("www.test", "www.test", "WWW.test:80", "api.test", "api.test.", "a.b.test", "other.example", "[::1]")),
@@ -108,9 +121,18 @@ func (d dice) request() (_ *modelRequest, plain bool) {
 			"X-Canary":          d.rarely(3, "no", "oh YES"),
 			"Authorization":     strings.TrimPrefix(d.pick("", password("ann:secret"), password("bob:other"), d.rarely(4, password("ann:other"))), "Authorization: "),
 			"Cookie":            strings.TrimPrefix(d.pick("", session, session, breakGateway), "Cookie: "),
+			"User-Agent":        d.pick("", "Mozilla/5.0", "CURL/8", "Mozilla/5.0 (gptbot/1.2)", "CCBo"),
 			"Remote-User":       "forged",
 			"X-Original-URL":    "/admin",
 		},
+	}
+	r.fields[d.pick(methodOverrides...)] = http.MethodDelete
+	if d.oneIn(3) {
+		r.fields["Authorization"] = d.pick(validKey, validKey, validKey+"0", validKey[:len(validKey)-1])
+	}
+	if r.method == http.MethodGet && d.oneIn(4) {
+		r.fields["Connection"] = "Upgrade"
+		r.fields["Upgrade"] = "websocket"
 	}
 	maps.DeleteFunc(r.fields, func(_, value string) bool { return value == "" })
 	if r.method == http.MethodConnect {
@@ -181,7 +203,7 @@ func (want expectation) differs(got result, c *conn, plain bool) string {
 		return "another kind of server"
 	case plain && want.path != "" && strings.Fields(got.head)[1] != want.path:
 		return "another path"
-	case slices.ContainsFunc(want.dropped, func(name string) bool { return strings.Contains(got.head, name) }):
+	case slices.ContainsFunc(want.dropped, func(name string) bool { return strings.Contains(got.head, name+":") }):
 		return "a forged header"
 	case want.path == "": // a tunnel's response is not cached
 		return ""

@@ -30,6 +30,7 @@ type modelService struct {
 // modelLine is a `path` or `auth` line.
 type modelLine struct {
 	path, restriction, except string
+	condition                 string // such as "unless method GET"; empty: none
 }
 
 type modelRoute struct {
@@ -288,7 +289,14 @@ func (v *visit) apply(l modelLine) {
 	if strings.HasPrefix(value, "forward") {
 		v.dropped = append(v.dropped, "Remote-User")
 	}
+	if strings.Contains(l.condition, " method ") {
+		v.dropped = append(v.dropped, methodOverrides...)
+	}
 	if (!l.covers(v.routed) && !l.covers(v.expectation.path)) || l.excepts(v.modelRequest.path) {
+		return
+	}
+	v.private = v.private || strings.Contains(l.condition, " client ")
+	if l.condition != "" && !v.meets(strings.Fields(l.condition)) {
 		return
 	}
 	v.private = true
@@ -302,12 +310,37 @@ func (v *visit) apply(l modelLine) {
 		v.refuseIf(credentials != password("ann:secret") && credentials != password("bob:other"), http.StatusUnauthorized)
 	case value == "basic /admins":
 		v.refuseIf(credentials != password("bob:other"), http.StatusUnauthorized)
+	case value == "bearer /keys":
+		v.refuseIf(v.fields["Authorization"] != validKey, http.StatusUnauthorized)
 	default:
 		cookie := "Cookie: " + v.fields["Cookie"]
 		v.refuseIf(!v.hasValidHost(), http.StatusBadRequest)
 		v.refuseIf(cookie == breakGateway, http.StatusServiceUnavailable)
 		v.refuseIf(cookie != breakGateway && cookie != session, http.StatusFound)
 	}
+}
+
+const validKey = "Bearer 0123456789abcdef"
+
+var methodOverrides = []string{"X-HTTP-Method-Override", "X-HTTP-Method", "X-Method-Override"}
+
+// meets reports whether a line with the words of this condition applies to the request.
+func (v *visit) meets(words []string) bool {
+	unless, subject, values := words[0] == "unless", words[1], words[2:]
+	var holds, doubt bool
+	switch {
+	case subject == "method":
+		holds = slices.Contains(values, v.method) || (v.method == http.MethodHead && slices.Contains(values, http.MethodGet))
+		doubt = v.method != strings.ToUpper(v.method) || (unless && v.fields["Upgrade"] != "")
+	case subject == "client":
+		holds = permits(values[0], v.client)
+		doubt = v.client == local
+	case len(values) == 3: // NAME in FILE
+		holds = slices.ContainsFunc(strings.Fields(lineFiles[values[2]]), func(text string) bool { return v.hasHeader(values[0], text) })
+	default:
+		holds = v.hasHeader(values[0], strings.Join(values[1:], ""))
+	}
+	return doubt || holds != unless
 }
 
 var (
@@ -353,7 +386,7 @@ func (s *modelSite) String() string {
 		writeIf(sv.connect, "http_connect")
 		writeIf(sv.bodyMax > 0, "body_max", sv.bodyMax)
 		for _, l := range sv.lines {
-			writeIf(true, "path", l.path, l.restriction, onlyIf(l.except != "", "except"), l.except)
+			writeIf(true, "path", l.path, l.restriction, l.condition, onlyIf(l.except != "", "except"), l.except)
 		}
 	}
 	return b.String() + "service sso\n" + server
