@@ -112,16 +112,24 @@ func aclOps(s *Statement, e *environment) ([]state.Op, error) {
 }
 
 // keepEndOps returns the operations that move a list's final entries for whole families, such as those of
-// `permit all`, behind the entry that a command has appended. That entry could otherwise never match.
+// `permit all`, behind the entry that a command has appended. That entry could otherwise never match. If it
+// is itself for a whole family, it replaces its opposite.
 func (s *Statement) keepEndOps(entries []state.ACLEntry) (ops []state.Op) {
 	isFamily := func(e state.ACLEntry) bool { return e.Mask.IsUnspecified() }
-	added, _ := parseEntries(s.texts(1)) // entryOps has checked them
+	isNarrow := func(e state.ACLEntry) bool { return !isFamily(e) }
 	first := slices.IndexFunc(entries, isFamily)
-	if first < 0 || isFamily(added[0]) || slices.ContainsFunc(entries[first:], func(e state.ACLEntry) bool { return !isFamily(e) }) {
+	if first < 0 || slices.ContainsFunc(entries[first:], isNarrow) {
 		return nil
 	}
+	added, _ := parseEntries(s.texts(1)) // entryOps has checked them
 	for _, e := range entries[first:] {
-		ops = append(ops, state.RemoveACLEntry{List: s.List(), Entry: e})
+		opposes := func(a state.ACLEntry) bool { return a.Mask == e.Mask && a.Permit != e.Permit }
+		if isNarrow(added[0]) || slices.ContainsFunc(added, opposes) {
+			ops = append(ops, state.RemoveACLEntry{List: s.List(), Entry: e})
+		}
+	}
+	if isFamily(added[0]) {
+		return ops
 	}
 	return append(ops, appendOps(s.List(), entries[first:])...)
 }

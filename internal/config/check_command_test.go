@@ -79,6 +79,7 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 		{office + "acl o permit all", "acl o deny 192.0.2.7", ""},
 		{office + "acl o deny all", "acl o permit 192.0.2.7", ""},
 		{office + "acl o deny all", "acl o remove all", ""},
+		{office + "acl o permit all", "acl o deny all", ""},
 		{office + "acl o deny 10.0.0.7", "acl o deny 192.0.2.8", ""},
 		{office + "acl o deny 10.0.0.7", "acl o deny 10.0.0.8", "error: access list o has a deny that never matches"},
 		{office + "acl o deny 10.0.0.7; http", "service a path /a client_acl o", "error: access list o has a permit and ends with a deny"},
