@@ -36,7 +36,7 @@ func (h *Handler) faultProblems() (all []facts.Problem) {
 	for _, name := range found.Undecided {
 		all = append(all, facts.Problem{
 			Kind: facts.TwoPrimaries, Service: name, Text: "service " + name + " checks for a primary, but several servers may get writes",
-			Why: "it lacks single_primary, which an upgrade withholds where two servers pass",
+			Why: "it lacks single_primary, which an upgrade withholds unless exactly one server passes",
 			Fix: "write `single_primary`, or `no single_primary` if the servers are poolers of one database",
 		})
 	}

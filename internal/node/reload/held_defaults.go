@@ -11,38 +11,41 @@ import (
 // Two defaults could stop a site that has been running without them. A site whose check has never passed
 // lives on `health_all_down serve`, and one with two poolers on the lack of single_primary.
 
-// passing returns how many servers of s get clients by the stored verdicts. s may be nil.
-func passing(s *state.Service) (n int) {
-	if s == nil {
-		return 0
-	}
+// passing returns how many servers of s get clients by the stored verdicts, and how many are in maintenance
+// without having failed.
+func passing(s *state.Service) (n, inMaint int) {
 	for _, v := range s.Servers {
-		if v.Usable() && v.State != state.Maint && v.Down.Since == 0 {
+		switch {
+		case !v.Usable(), v.Down.Since != 0:
+		case v.State == state.Maint:
+			inMaint++
+		default:
 			n++
 		}
 	}
-	return n
+	return n, inMaint
 }
 
-// refusesAll reports whether an implied operation would refuse the clients that now get failed servers.
-func (f State) refusesAll(op state.Op) bool {
+// stopsASite reports whether an implied operation must be withheld from a stored service: if it would refuse
+// the clients that now get failed servers, or may exclude a server that gets clients.
+func (f State) stopsASite(op state.Op) bool {
 	set, _ := op.(state.Set)
 	s := f.View.Service(set.Service)
-	if set.Option != state.OptHealthAllDown || s == nil {
+	if s == nil {
 		return false
 	}
+	n, inMaint := passing(s)
 	isDown := func(v state.Server) bool { return v.Down.Since != 0 }
-	return s.Health.AllDown == state.AllDownServe && slices.ContainsFunc(s.Servers, isDown) && passing(s) == 0
+	servesFailed := n == 0 && s.Health.AllDown == state.AllDownServe && slices.ContainsFunc(s.Servers, isDown)
+	switch set.Option {
+	case state.OptHealthAllDown:
+		return servesFailed
+	case state.OptSinglePrimary:
+		return servesFailed || n+inMaint > 1
+	default:
+		return false
+	}
 }
-
-// excludesAServer reports whether an implied operation would exclude a server that now gets clients.
-func (f State) excludesAServer(op state.Op) bool {
-	set, _ := op.(state.Set)
-	return set.Option == state.OptSinglePrimary && passing(f.View.Service(set.Service)) > 1
-}
-
-// stopsASite reports whether an implied operation must be withheld from a stored service.
-func (f State) stopsASite(op state.Op) bool { return f.refusesAll(op) || f.excludesAServer(op) }
 
 // stillWithheld returns the operations that take those defaults back out of a plan which the seed lacks
 // although no line said so. It does not ask the verdicts again, in which a new server counts as passing.

@@ -95,6 +95,28 @@ func TestAStoredServiceGetsSinglePrimaryUnlessTwoPass(t *testing.T) {
 	}
 }
 
+func TestSinglePrimaryWaitsWhereItMayStopASite(t *testing.T) {
+	const site = twoServers + "health http /primary\n"
+	inMaint := state.SetServer{Index: 1, Fields: state.FieldState, Server: state.Server{State: state.Maint}}
+	for name, c := range map[string]struct {
+		verdicts []string
+		ops      []state.Op
+		want     bool
+	}{
+		"all fail":           {[]string{"refused", "refused"}, nil, false},
+		"a pooler in maint":  {[]string{"", ""}, []state.Op{inMaint}, false},
+		"a replica in maint": {[]string{"", "status 503"}, []state.Op{inMaint}, true},
+	} {
+		n := storedByPreviousRelease(t, site+"no single_primary\nhealth_all_down serve")
+		n.apply(c.ops...)
+		n.verdicts(c.verdicts...)
+		n.reload(site)
+		if got := n.health().SinglePrimary; got != c.want {
+			t.Errorf("%s: got single_primary %t, want %t", name, got, c.want)
+		}
+	}
+}
+
 func TestADeletedLineIsNoWithheldDefault(t *testing.T) {
 	const site = twoServers + "health redis primary\n"
 	const lines = "no single_primary\nhealth_all_down serve"
