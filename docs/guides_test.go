@@ -1,10 +1,7 @@
 package docs_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"net/netip"
 	"os"
 	"regexp"
 	"slices"
@@ -27,7 +24,6 @@ func TestREADMELinksToEveryPage(t *testing.T) {
 // pen.conf.
 func TestEveryLineOfAnExampleActs(t *testing.T) {
 	const cluster = "cluster shop\npeers 10.0.0.11 10.0.0.12 10.0.0.13\nvip 10.0.0.10/24\n"
-	noLookup := func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }
 	found := 0
 	for _, page := range slices.DeleteFunc(pages(t), inReference) {
 		for _, text := range sections(read(t, page)) {
@@ -41,7 +37,7 @@ func TestEveryLineOfAnExampleActs(t *testing.T) {
 					}
 					statements = append(statements, more...)
 				}
-				plan, err := config.Planner{Resolve: noLookup, AllowUnresolved: true}.Plan(t.Context(), statements)
+				plan, err := config.Planner{Resolve: config.NoLookup, AllowUnresolved: true}.Plan(t.Context(), statements)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -87,7 +87,9 @@ func readAsRevision(ctx context.Context, example string, node config.Local) erro
 	if err != nil {
 		return err
 	}
-	resolve := func(context.Context, string) (netip.Addr, error) { return netip.ParseAddr("192.0.2.1") }
+	resolve := func(context.Context, string) ([]netip.Addr, error) {
+		return []netip.Addr{netip.MustParseAddr("192.0.2.1")}, nil
+	}
 	plan, err := config.Planner{Local: node, Resolve: resolve}.Plan(ctx, statements)
 	if err != nil {
 		return fmt.Errorf("plan: %w", err)

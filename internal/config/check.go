@@ -87,7 +87,7 @@ func (c Checker) Check(ctx context.Context, line *CommandLine) Report {
 	statements := line.With(file)
 	if line.Offline {
 		c.Machine = nil
-		c.Resolve = func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.New("not looked up") }
+		c.Resolve = func(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("not looked up") }
 	}
 	planner := Planner{Resolve: c.Resolve, ResolveTimeout: c.ResolveTimeout, Now: time.Now(), Local: line.Local, AllowUnresolved: line.Offline || c.Starting}
 	plan, errs := planner.plan(ctx, statements)

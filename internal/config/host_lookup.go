@@ -16,19 +16,14 @@ import (
 	"pen/internal/base/inet"
 )
 
-// SystemResolver uses the system's resolver and returns the lowest address of the family that it prefers,
-// so that rotating records move no server.
-func SystemResolver(ctx context.Context, host string) (netip.Addr, error) {
-	all, err := LookupHost(ctx, net.DefaultResolver, host, nil)
-	if err != nil {
-		return netip.Addr{}, err
-	}
-	if len(all) == 0 {
-		return netip.Addr{}, fmt.Errorf("lookup %s: no address", host)
-	}
-	prefers4 := all[0].Is4()
-	all = slices.DeleteFunc(all, func(a netip.Addr) bool { return a.Is4() != prefers4 })
-	return slices.MinFunc(all, netip.Addr.Compare), nil
+// SystemResolver is the Resolver of the system.
+func SystemResolver(ctx context.Context, host string) ([]netip.Addr, error) {
+	return LookupHost(ctx, net.DefaultResolver, host, nil)
+}
+
+// NoLookup is the Resolver for a plan that needs no addresses.
+func NoLookup(context.Context, string) ([]netip.Addr, error) {
+	return nil, errors.ErrUnsupported
 }
 
 // LookupHost returns the addresses of host. The result lacks the family of an address in inUse, or
@@ -100,14 +95,14 @@ func (e *environment) lookup(host string) (netip.Addr, error) {
 	if err := checkHost(host); err != nil {
 		return netip.Addr{}, err
 	}
-	a, err := e.resolve(e.ctx, host)
-	if err == nil && !a.IsValid() {
+	all, err := e.resolve(e.ctx, host)
+	if err == nil && len(all) == 0 {
 		err = errors.New("no address")
 	}
 	isKept := func(n UnresolvedName) bool { return n.Kept && n.Name == host }
 	switch {
 	case err == nil:
-		return a.Unmap(), nil
+		return all[0].Unmap(), nil
 	case e.allowUnresolved, slices.ContainsFunc(e.unresolved, isKept):
 		return netip.Addr{}, nil
 	}

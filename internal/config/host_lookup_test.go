@@ -13,9 +13,9 @@ func TestPlanWaitsForTheThirdNameServer(t *testing.T) {
 	statements := read(t, "server 0 address app port 80\n")
 	synctest.Test(t, func(t *testing.T) {
 		p, want := planner(), netip.MustParseAddr("10.0.0.2")
-		p.Resolve = func(ctx context.Context, _ string) (netip.Addr, error) {
+		p.Resolve = func(ctx context.Context, _ string) ([]netip.Addr, error) {
 			time.Sleep(2*5*time.Second + 100*time.Millisecond)
-			return want, ctx.Err()
+			return []netip.Addr{want}, ctx.Err()
 		}
 		plan, err := p.Plan(t.Context(), statements)
 		if err != nil {

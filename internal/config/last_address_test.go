@@ -14,7 +14,7 @@ import (
 func TestOnlyANameThatAServerHasNeedNotResolve(t *testing.T) {
 	const running = "listen www1:80\nserver a www1:1\nservice b\nlisten 81\nemergency www6:1\n"
 	inForce := plan(t, read(t, running)).View
-	noLookup := func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.New("no such host") }
+	noLookup := func(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("no such host") }
 	for _, c := range []struct {
 		name, text string
 		want       string // the last address; empty: the text is refused
@@ -66,7 +66,7 @@ func TestCheckNamesTheWaysRoundAStoppedServer(t *testing.T) {
 
 // A reload may apply its file on top of the command line, which can have `no resolve`.
 func TestResolveCountsFromTheStateBelowTheStatements(t *testing.T) {
-	noLookup := func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.New("no such host") }
+	noLookup := func(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("no such host") }
 	for below, want := range map[string]bool{"": true, "no resolve\n": false} {
 		view := plan(t, read(t, below+"server a www1:1\n")).View
 		p := Planner{Resolve: noLookup, Now: noon, View: view, InForce: view, Rebuild: true}
@@ -83,7 +83,7 @@ func TestANameThatDoesNotResolveBlocksNoUpgrade(t *testing.T) {
 	if err = errors.Join(err, os.WriteFile(file, []byte(goodConf+"server b gone:80\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	noLookup := func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.New("no such host") }
+	noLookup := func(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("no such host") }
 	for _, starting := range []bool{true, false} {
 		if report := (Checker{Resolve: noLookup, Starting: starting}).Check(t.Context(), line); report.OK() != starting {
 			t.Errorf("starting %t: got %v", starting, report)

@@ -24,14 +24,14 @@ var update = flag.Bool("update", false, "write the golden files anew")
 var noon = time.Date(2026, 11, 22, 12, 0, 0, 0, time.Local)
 
 // names is a resolver for tests: it knows two names and no others.
-func names(_ context.Context, host string) (netip.Addr, error) {
+func names(_ context.Context, host string) ([]netip.Addr, error) {
 	switch host {
 	case "www1":
-		return netip.MustParseAddr("10.0.1.1"), nil
+		return []netip.Addr{netip.MustParseAddr("10.0.1.1")}, nil
 	case "www6":
-		return netip.MustParseAddr("2001:db8::6"), nil
+		return []netip.Addr{netip.MustParseAddr("2001:db8::6")}, nil
 	}
-	return netip.Addr{}, errors.New("no such host")
+	return nil, errors.New("no such host")
 }
 
 func planner() Planner { return Planner{Resolve: names, Now: noon} }

@@ -1,11 +1,9 @@
 package config
 
 import (
-	"context"
 	"errors"
 	"flag"
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -112,8 +110,7 @@ func outcomeOf(t *testing.T, dir, text string, isStored bool) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	noLookup := func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }
-	p, err := Planner{Resolve: noLookup, AllowUnresolved: true, Local: line.Local, Now: noon}.Plan(t.Context(), statements)
+	p, err := Planner{Resolve: NoLookup, AllowUnresolved: true, Local: line.Local, Now: noon}.Plan(t.Context(), statements)
 	if err != nil {
 		t.Fatal(err)
 	}

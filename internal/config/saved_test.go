@@ -48,7 +48,9 @@ func anyCommand(t *rapid.T) string {
 // Whatever was said on the control port, `write` makes a file that is read back
 // without a complaint and means the same.
 func TestWhatTheControlPortTookReadsBack(t *testing.T) {
-	anybody := func(context.Context, string) (netip.Addr, error) { return netip.MustParseAddr("10.0.1.1"), nil }
+	anybody := func(context.Context, string) ([]netip.Addr, error) {
+		return []netip.Addr{netip.MustParseAddr("10.0.1.1")}, nil
+	}
 	rapid.Check(t, func(t *rapid.T) {
 		p := Planner{Resolve: anybody, Now: noon, Running: true, View: state.New().View()}
 		p.Local.File = anyText(t)

@@ -110,10 +110,10 @@ func TestNamesAreAskedForAtOnceAndOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int32
 		p := planner()
-		p.Resolve = func(context.Context, string) (netip.Addr, error) {
+		p.Resolve = func(context.Context, string) ([]netip.Addr, error) {
 			asked.Add(1)
 			time.Sleep(time.Second)
-			return netip.MustParseAddr("10.0.0.1"), nil
+			return []netip.Addr{netip.MustParseAddr("10.0.0.1")}, nil
 		}
 		start := time.Now()
 		if _, err := p.Plan(t.Context(), statements); err != nil {
@@ -129,9 +129,9 @@ func TestNamesHaveADeadline(t *testing.T) {
 	statements := read(t, "server 0 address slow port 80\n")
 	synctest.Test(t, func(t *testing.T) {
 		p := planner()
-		p.Resolve = func(ctx context.Context, _ string) (netip.Addr, error) {
+		p.Resolve = func(ctx context.Context, _ string) ([]netip.Addr, error) {
 			<-ctx.Done()
-			return netip.Addr{}, ctx.Err()
+			return nil, ctx.Err()
 		}
 		start := time.Now()
 		_, err := p.Plan(t.Context(), statements)

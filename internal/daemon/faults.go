@@ -3,9 +3,7 @@ package daemon
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"net/netip"
 	"os"
 	"slices"
 	"sync"
@@ -121,7 +119,7 @@ func (f *fileSettings) revisionText(v *state.View) (*examinedText, error) {
 		if err != nil {
 			return nil, err
 		}
-		planner := f.planner(noLookup)
+		planner := f.planner(config.NoLookup)
 		planner.Local = *f.local.Load()
 		plan, err := planner.Plan(context.Background(), statements)
 		if err != nil {
@@ -129,10 +127,6 @@ func (f *fileSettings) revisionText(v *state.View) (*examinedText, error) {
 		}
 		return examineText(plan, statements), nil
 	})
-}
-
-func noLookup(context.Context, string) (netip.Addr, error) {
-	return netip.Addr{}, errors.ErrUnsupported
 }
 
 // sharedLines returns what the text of the shared settings of v mentions.

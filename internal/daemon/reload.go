@@ -211,12 +211,12 @@ func changesSettings(op state.Op) bool {
 // the same address throughout.
 func resolveOnce(r config.Resolver) config.Resolver {
 	var mu sync.Mutex
-	answers := map[string]func() (netip.Addr, error){}
-	return func(ctx context.Context, host string) (netip.Addr, error) {
+	answers := map[string]func() ([]netip.Addr, error){}
+	return func(ctx context.Context, host string) ([]netip.Addr, error) {
 		mu.Lock()
 		ask := answers[host]
 		if ask == nil {
-			ask = sync.OnceValues(func() (netip.Addr, error) { return r(ctx, host) })
+			ask = sync.OnceValues(func() ([]netip.Addr, error) { return r(ctx, host) })
 			answers[host] = ask
 		}
 		mu.Unlock()

@@ -2,8 +2,6 @@ package firststart
 
 import (
 	"context"
-	"errors"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -15,8 +13,7 @@ import (
 // suit every server. A keyword that the command line mentions is left to it.
 func addRecommended(ctx context.Context, draft *config.Draft, line *config.CommandLine) error {
 	statements := line.With(nil)
-	noLookup := func(context.Context, string) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }
-	plan, _ := config.Planner{Resolve: noLookup, AllowUnresolved: true}.Plan(ctx, statements)
+	plan, _ := config.Planner{Resolve: config.NoLookup, AllowUnresolved: true}.Plan(ctx, statements)
 	if plan == nil { // the check of the file reports the mistake
 		return nil
 	}

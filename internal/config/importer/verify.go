@@ -123,11 +123,11 @@ func findingsByLine(file string, wanted func(config.Finding) bool) map[int]confi
 }
 
 // inventAddress gives each name an address of its own, from the reserved 240.0.0.0/8.
-func inventAddress(_ context.Context, host string) (netip.Addr, error) {
+func inventAddress(_ context.Context, host string) ([]netip.Addr, error) {
 	if host == "localhost" {
-		return netip.AddrFrom4([4]byte{127, 0, 0, 1}), nil
+		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}, nil
 	}
 	sum := fnv.New32a()
 	sum.Write([]byte(host))
-	return netip.AddrFrom4([4]byte(sum.Sum([]byte{240}))), nil
+	return []netip.Addr{netip.AddrFrom4([4]byte(sum.Sum([]byte{240})))}, nil
 }

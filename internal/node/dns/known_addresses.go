@@ -70,11 +70,35 @@ func KeepAddresses(file, now *state.View) (*state.View, error) {
 	return FillAddresses(v, now, now)
 }
 
-// KeepLastAddresses returns the settings of a plan in which each server with a kept name has the address
-// that it has in now, the planner's InForce. A new server with such a name gets the address of another
-// that has the name.
+// StillListed returns the operations that give the servers of a plan the addresses that they have in now,
+// where their names still have those. So the order of a name's records moves no server.
+func StillListed(plan *config.Plan, now *state.View) (ops []state.Op) {
+	for _, s := range plan.View.Services {
+		have := now.Service(s.Name)
+		if have == nil {
+			continue
+		}
+		for _, sl := range Servers(s) {
+			at := Server{s.Numbers.Of(sl.index), sl.Server}.counterpart(have)
+			if at == nil || at.Host != sl.Host || at.IP == sl.IP || !plan.Lists(sl.Host, at.IP) {
+				continue
+			}
+			ops = append(ops, state.SetServer{
+				Service: s.Name,
+				Index:   sl.index,
+				Fields:  state.FieldAddress,
+				Server:  state.Server{Address: at.Address},
+			})
+		}
+	}
+	return ops
+}
+
+// KeepLastAddresses returns the settings of a plan after StillListed, in which each server with a kept name
+// also has the address that it has in now, the planner's InForce. A new server with such a name gets the
+// address of another that has the name.
 func KeepLastAddresses(plan *config.Plan, now *state.View) (*state.View, error) {
-	var ops []state.Op
+	ops := StillListed(plan, now)
 	done := map[[2]string]bool{} // many lines may have one name
 	for _, n := range plan.Unresolved {
 		s := plan.View.Service(n.Service)

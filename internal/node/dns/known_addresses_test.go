@@ -14,11 +14,11 @@ import (
 
 // names answers as a name server would that knows these.
 func names(known map[string]string) config.Resolver {
-	return func(_ context.Context, host string) (netip.Addr, error) {
+	return func(_ context.Context, host string) ([]netip.Addr, error) {
 		if a := known[host]; a != "" {
-			return netip.MustParseAddr(a), nil
+			return []netip.Addr{netip.MustParseAddr(a)}, nil
 		}
-		return netip.Addr{}, errors.New("no such host")
+		return nil, errors.New("no such host")
 	}
 }
 

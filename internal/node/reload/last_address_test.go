@@ -17,12 +17,18 @@ import (
 // inputWithoutDNS returns the Input of a reload of that text while no name resolves.
 func (n *node) inputWithoutDNS(text string) Input {
 	n.t.Helper()
+	return n.inputWithDNS(text, func(context.Context, string) ([]netip.Addr, error) {
+		return nil, errors.New("no such host")
+	})
+}
+
+// inputWithDNS returns the Input of a reload of that text.
+func (n *node) inputWithDNS(text string, resolve config.Resolver) Input {
+	n.t.Helper()
 	in := n.input("")
 	n.must(os.WriteFile(n.line.Local.File, []byte(text), 0o600))
 	in.Planner.InForce = in.View
-	in.Planner.Resolve = func(context.Context, string) (netip.Addr, error) {
-		return netip.Addr{}, errors.New("no such host")
-	}
+	in.Planner.Resolve = resolve
 	var err error
 	in.Statements, err = config.ParseFile(n.line.Local.File)
 	n.must(err)
@@ -82,5 +88,32 @@ func TestServersKeepTheirLastAddressesWhileTheirNameIsGone(t *testing.T) {
 				t.Errorf("got max %d, want 5", got)
 			}
 		})
+	}
+}
+
+func TestAServerKeepsAnAddressThatItsNameStillHas(t *testing.T) {
+	const site = "listen 80\nno resolve\nserver a app:80\n"
+	for _, local := range []config.Local{{DataDir: "data"}, {}} {
+		n := started(t, local, "listen 80\n")
+		for _, step := range []struct {
+			records []string
+			want    string
+		}{
+			{[]string{"10.0.0.2", "10.0.0.1"}, "10.0.0.2"},
+			{[]string{"10.0.0.1", "10.0.0.2"}, "10.0.0.2"},
+			{[]string{"10.0.0.3", "10.0.0.1"}, "10.0.0.3"},
+		} {
+			var all []netip.Addr
+			for _, text := range step.records {
+				all = append(all, netip.MustParseAddr(text))
+			}
+			resolve := func(context.Context, string) ([]netip.Addr, error) { return all, nil }
+			ops, err := Ops(t.Context(), n.inputWithDNS(site, resolve))
+			n.must(err)
+			n.apply(ops...)
+			if got := n.machine.View().Service("").Servers[0].IP.String(); got != step.want {
+				t.Errorf("data_dir %q, records %v: got %s, want %s", local.DataDir, step.records, got, step.want)
+			}
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"pen/internal/config"
+	"pen/internal/node/dns"
 	"pen/state"
 )
 
@@ -15,7 +16,7 @@ func (f State) wanted(plan *config.Plan, seed *state.View) (*state.View, error) 
 	for _, limit := range plan.DefaultLimits {
 		ops = append(ops, limit)
 	}
-	ops = slices.Concat(ops, plan.DefaultWeights(), f.stillWithheld(plan, seed))
+	ops = slices.Concat(ops, plan.DefaultWeights(), f.stillWithheld(plan, seed), dns.StillListed(plan, f.View))
 	if level := f.level(); level < state.NewestLevel {
 		ops = slices.Concat(ops, plan.BeyondLevel(level), plan.Mentioned.EditionOps(plan.View, seed))
 	}
