@@ -114,7 +114,7 @@ const (
 	RequestRate                    // the client exceeded request_rate, or the rate of a path line
 	PathDenied                     // a path line refused the request, or non-HTTP data would bypass path or auth
 	TunnelRefused                  // a CONNECT request is for a service without http_connect
-	Unauthorized                   // auth has refused the request
+	Unauthorized                   // auth, or a target's ssl_client_certificate, has refused the request
 	AuthFailed                     // the auth check could not reach a verdict
 	Revoked                        // ssl_crl_file revokes the client's certificate
 	ACMECrowded                    // too many concurrent ACME challenge requests

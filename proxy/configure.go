@@ -121,8 +121,9 @@ func (p *Proxy) build(view *state.View, local Local) (*change, error) {
 	}
 	var errs []error
 	issued, routedTo := p.issuedFor(view), view.RoutedTo()
+	behindTLS := view.BehindTLS()
 	for _, sv := range view.Services {
-		b, err := p.buildService(view, sv, c.frontends, &issued)
+		b, err := p.buildService(view, sv, c.frontends, &issued, behindTLS[sv.Name])
 		b.routedTo = routedTo[sv.Name] && !p.closed
 		c.services, errs = append(c.services, b), append(errs, err)
 	}
@@ -157,7 +158,7 @@ func (p *Proxy) publish(c *change) {
 // finish does the work that follows once c is published, such as starting services and closing unused
 // listeners. It may wait for the loops.
 func (p *Proxy) finish(c *change) {
-	if c.ofSettings && slices.ContainsFunc(c.services, func(b *builtService) bool { return b.tls.Revocations() != nil }) {
+	if c.ofSettings && slices.ContainsFunc(c.services, func(b *builtService) bool { return b.trust.Revocations() != nil }) {
 		p.closeRevoked()
 	}
 	p.setTicketKeys(c.view)

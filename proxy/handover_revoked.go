@@ -26,7 +26,11 @@ type successorsLists struct {
 // that the message names, and to any service with lists of its own, since it may have been renamed in
 // the new process. s may be nil.
 func (s *successorsLists) of(f *frontend) *certs.Revocations {
-	if s == nil || (f.revocations() == nil && !slices.Contains(s.Services, f.name)) {
+	return s.ofNamed(f.name, f.revocations() != nil)
+}
+
+func (s *successorsLists) ofNamed(service string, hasLists bool) *certs.Revocations {
+	if s == nil || (!hasLists && !slices.Contains(s.Services, service)) {
 		return nil
 	}
 	return s.parsed

@@ -68,6 +68,7 @@ var causeOfReason = [policy.Reasons]Cause{
 	policy.Redirected:    Redirected,
 	policy.RequestRate:   RequestRate,
 	policy.Responded:     Responded,
+	policy.Revoked:       Revoked,
 	policy.TunnelRefused: TunnelRefused,
 	policy.Unauthorized:  Unauthorized,
 }

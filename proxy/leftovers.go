@@ -81,6 +81,7 @@ func (p *Proxy) shed(ctx context.Context, f *frontend) {
 	f.credit.Store(nil)
 	f.ceiling.Store(nil)
 	f.enforced = nil
+	f.trust.Store(nil)
 	if f.tls.Load() != nil {
 		f.tls.Store(certs.NewRejecting(p.log, sv, &p.ticketRing))
 	}

@@ -62,7 +62,7 @@ func (l *loop) reportClosed(c *conn, a *accessInfo) {
 	if l.onClose != nil {
 		a.fillRecord(&l.recordBuf, c.frontend, c.client, c.server, &c.selection, l.now)
 		if secure := l.clientTLS(c); secure != nil {
-			l.recordBuf.TLS = tlsInfoOf(secure.ConnectionState())
+			l.recordBuf.TLS = tlsInfoOf(secure.conn.ConnectionState())
 		}
 		l.meter.flush() // the connection's requests are reported before its close
 		l.onClose(&l.recordBuf)

@@ -88,3 +88,11 @@ func (l *loop) catchUpSession(s *loopSession) bool {
 func (c *http2Client) mustReconnect() bool {
 	return c.from.arrival.entry() != c.entry || c.from.arrival.stale
 }
+
+// entryOf returns the service that has, or had, the listener of c's client. c may be a stream.
+func (l *loop) entryOf(c *conn) *frontend {
+	if c.half[clientSide].is(speaksHTTP) {
+		return l.http.at(c.index).entry
+	}
+	return l.conns.arrival(c).entry()
+}

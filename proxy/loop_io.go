@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"crypto/tls"
 	"syscall"
 
 	"pen/proxy/internal/sock"
@@ -66,12 +65,9 @@ func (h *half) sendCloseNotify() bool {
 }
 
 // clientTLS returns the client's TLS connection, or nil for plaintext.
-func (l *loop) clientTLS(c *conn) *tls.Conn {
+func (l *loop) clientTLS(c *conn) *tlsSocket {
 	if c.half[clientSide].is(isStream) {
 		c = l.http.at(c.index).session.conn
 	}
-	if s := c.half[clientSide].tls; s != nil {
-		return s.conn
-	}
-	return nil
+	return c.half[clientSide].tls
 }

@@ -17,8 +17,11 @@ func (l *loop) appendProxyHeader(b []byte, c *conn, a *proxyproto.Addrs) []byte 
 		a.Local = sock.LocalAddr(c.half[clientSide].fd)
 	}
 	var fields []byte
-	if conn := l.clientTLS(c); conn != nil {
-		s := conn.ConnectionState()
+	if secure := l.clientTLS(c); secure != nil {
+		s := secure.conn.ConnectionState()
+		if secure.proof != nil && !c.frontend.policy.SeesCertificate(l.entryOf(c).policy, secure.proof) {
+			s.PeerCertificates = nil
+		}
 		fields = proxyproto.TLSFields(&s, ciphers.Name(s.CipherSuite))
 	}
 	return proxyproto.Append(b, c.frontend.settings.Load().ProxyOut, *a, fields)

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"time"
 
 	"pen/proxy/internal/certs"
 	"pen/proxy/internal/proxyproto"
@@ -12,17 +13,21 @@ import (
 )
 
 // beginClientHandshake terminates the TLS of a client whose address is known. early is what has been
-// read of its handshake already.
-func (l *loop) beginClientHandshake(c *conn, store *certs.Store, addrs proxyproto.Addrs, early []byte) {
+// read of its handshake already, and waited is how long that took.
+func (l *loop) beginClientHandshake(c *conn, store *certs.Store, addrs proxyproto.Addrs, early []byte, waited time.Duration) {
 	if why, refused := c.frontend.refusesAtAccept(c.client); refused {
 		l.closeWithCause(c, why)
 		return
 	}
 	h := &handshake{
 		side: clientSide, timeout: l.engine.handshakeTime, socket: new(tlsSocket),
+		entry: c.frontend.policy, waited: waited,
 		newConn: func(t *tlsTransport) *tls.Conn { return tls.Server(t, store.Config) },
 		done: func(c *conn, h *handshake, err error) {
 			c.frontend.noteOffer(store, h.offer, c.client, err)
+			if err == nil && h.question != (certs.Question{}) {
+				h.socket.proof = certs.NewProof(h.question, new(h.socket.conn.ConnectionState()))
+			}
 			switch {
 			case err != nil:
 				l.rejectHandshake(c, h.hello, err)
@@ -45,6 +50,12 @@ func (l *loop) beginClientHandshake(c *conn, store *certs.Store, addrs proxyprot
 	c.phase = phaseHandshake
 	l.runHandshake(c, h)
 }
+
+// DemandFor implements certs.Conn.
+func (t *tlsTransport) DemandFor(name string) *certs.Demand { return t.handshake.entry.DemandFor(name) }
+
+// Asked implements certs.Conn.
+func (t *tlsTransport) Asked(q certs.Question) { t.handshake.question = q }
 
 // rejectHandshake closes a client whose handshake has failed. hello is its first input.
 func (l *loop) rejectHandshake(c *conn, hello []byte, err error) {

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"pen/proxy/internal/certs"
 	"pen/proxy/internal/sock"
 )
 
@@ -19,6 +20,7 @@ import (
 type tlsSocket struct {
 	conn      *tls.Conn
 	transport tlsTransport
+	proof     *certs.Proof // nil: the peer is a server, or a client that was not asked for a certificate
 	// heldByte is set while encrypted records are still buffered. send then reports the last
 	// plaintext byte as unsent, so that code that waits for pending data also waits for the
 	// records.

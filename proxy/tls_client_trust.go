@@ -21,8 +21,8 @@ func (p *Proxy) watchClientTrust(ctx context.Context, f *frontend) {
 			return
 		case <-f.verifiesClients:
 		}
-		for f.tls.Load().VerifiesClients() && wait.Sleep(ctx, trustCheckEvery) {
-			f.tls.Load().RefreshTrust() // without the proxy's lock, since this may wait for the disk
+		for f.trust.Load().VerifiesClients() && wait.Sleep(ctx, trustCheckEvery) {
+			f.trust.Load().RefreshTrust() // without the proxy's lock, since this may wait for the disk
 			p.mu.Lock()
 			p.applyClientTrust(f)
 			p.mu.Unlock()
@@ -33,7 +33,7 @@ func (p *Proxy) watchClientTrust(ctx context.Context, f *frontend) {
 // applyClientTrust makes f's HTTP clients reconnect if f's client CAs have changed, and enforces new
 // revocation lists. The caller holds mu.
 func (p *Proxy) applyClientTrust(f *frontend) {
-	if lists := f.tls.Load().Revocations(); lists != f.enforced {
+	if lists := f.revocations(); lists != f.enforced {
 		f.enforced = lists
 		p.closeRevoked()
 	}

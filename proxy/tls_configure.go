@@ -61,7 +61,7 @@ func CertificateAndKeyFiles(sv *state.Service) []string {
 // currentCerts returns the certificates that the service has now, or nil. The caller holds mu.
 func (p *Proxy) currentCerts(sv *state.Service) *certs.Store {
 	if f := p.frontend(sv.Name); f != nil {
-		return f.tls.Load()
+		return f.trust.Load()
 	}
 	return nil
 }
@@ -69,10 +69,10 @@ func (p *Proxy) currentCerts(sv *state.Service) *certs.Store {
 // prepareTLS loads the certificates that view needs and that are not loaded yet. The caller holds
 // mu.
 func (p *Proxy) prepareTLS(view *state.View) (map[certsKey]*certs.Store, error) {
-	fresh := map[certsKey]*certs.Store{}
+	fresh, behindTLS := map[certsKey]*certs.Store{}, view.BehindTLS()
 	for _, sv := range view.Services {
 		id := certsKeyOf(sv)
-		if !sv.TLS.Enabled() || p.certsFor(id) != nil {
+		if !needsStore(sv, behindTLS[sv.Name]) || p.certsFor(id) != nil {
 			continue
 		}
 		t, err := certs.New(p.log, sv, &p.ticketRing, p.currentCerts(sv))
@@ -84,6 +84,11 @@ func (p *Proxy) prepareTLS(view *state.View) (map[certsKey]*certs.Store, error) 
 		}
 	}
 	return fresh, nil
+}
+
+// needsStore reports whether a service has certificates, or verifies the clients of another listener.
+func needsStore(sv *state.Service, isBehindTLS bool) bool {
+	return sv.TLS.Enabled() || (isBehindTLS && sv.TLS.HasOwnCAs())
 }
 
 // withServiceName adds the service's name to an error, unless it is the default service.
@@ -100,24 +105,27 @@ func (p *Proxy) certsFor(id certsKey) *certs.Store {
 		return t
 	}
 	if f := p.frontend(id.service); f != nil {
-		if t := f.tls.Load(); t != nil && t.Serves(&id.set, id.stored) {
+		if t := f.trust.Load(); t != nil && t.Serves(&id.set, id.stored) {
 			return t
 		}
 	}
 	return nil
 }
 
-// loadTLS returns a service's certificates; nil without TLS. If they cannot be loaded, a service that
-// had TLS keeps its old certificates, and any other service rejects its clients. The caller holds mu.
-func (p *Proxy) loadTLS(f *frontend, sv *state.Service, issued *Issued) (t *certs.Store, err error) {
-	if !sv.TLS.Enabled() {
+// loadTLS returns a service's certificates and CAs; nil unless it needsStore. If they cannot be loaded, a
+// service that had TLS keeps its old certificates, and any other service rejects its clients. The
+// caller holds mu.
+func (p *Proxy) loadTLS(f *frontend, sv *state.Service, issued *Issued, isBehindTLS bool) (t *certs.Store, err error) {
+	if !needsStore(sv, isBehindTLS) {
 		return nil, nil
 	}
 	if t = p.certsFor(certsKeyOf(sv)); t == nil {
 		t, err = certs.New(p.log, sv, &p.ticketRing, p.currentCerts(sv))
 	}
 	if err != nil {
-		if t, err = f.tls.Load(), withServiceName(sv, err); t == nil {
+		err = withServiceName(sv, err)
+		t = f.trust.Load()
+		if t == nil || (sv.TLS.Enabled() && f.tls.Load() == nil) {
 			t = certs.NewRejecting(p.log, sv, &p.ticketRing)
 		}
 	}

@@ -15,7 +15,7 @@ func (p *Proxy) closeRevoked() {
 	inForce := p.revocations()
 	p.engine.onAllLoops(func(l *loop) {
 		l.conns.all(func(c *conn) {
-			if l.isRevoked(c) || l.isRevokedLeftover(c, inForce) {
+			if l.isRevoked(c) || l.isRevokedLeftover(c, inForce) || l.isRevokedByTarget(c, inForce) {
 				l.setCause(c, c.frontend.reject(Revoked, c.client))
 				l.abort(c)
 			}
@@ -24,7 +24,7 @@ func (p *Proxy) closeRevoked() {
 }
 
 // revocations returns the certificate revocation lists that f enforces, or nil.
-func (f *frontend) revocations() *certs.Revocations { return f.tls.Load().Revocations() }
+func (f *frontend) revocations() *certs.Revocations { return f.trust.Load().Revocations() }
 
 // revocations returns the certificate revocation lists of each service that has some.
 func (p *Proxy) revocations() map[string]*certs.Revocations {
@@ -68,6 +68,28 @@ func (l *loop) isRevokedLeftover(c *conn, inForce map[string]*certs.Revocations)
 	for service, lists := range inForce {
 		if (service == f.name || f.settings.Load().TLS.CRLFile != "") && lists.Revokes(secure.conn.ConnectionState().VerifiedChains) {
 			return true
+		}
+	}
+	return false
+}
+
+// isRevokedByTarget reports whether the certificate of c's client is revoked by a route's target that has
+// accepted it. If that target has lost its lists, it may be back under any name, so the lists of all
+// services apply.
+func (l *loop) isRevokedByTarget(c *conn, inForce map[string]*certs.Revocations) bool {
+	secure := c.half[clientSide].tls
+	if secure == nil {
+		return false
+	}
+	for a := range secure.proof.Admissions() {
+		if l.engine.successorsLists.Load().ofNamed(a.Service, a.HadLists).Revokes(a.Chains) {
+			return true
+		}
+		for service, lists := range inForce {
+			applies := service == a.Service || (a.HadLists && inForce[a.Service] == nil)
+			if applies && lists.Revokes(a.Chains) {
+				return true
+			}
 		}
 	}
 	return false

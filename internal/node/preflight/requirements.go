@@ -122,7 +122,7 @@ func missingForService(l *config.Local, who *privileges.User, s *state.Service) 
 	if c, err := health.ParseText(s.Health.Check); err == nil && c.Program() != "" {
 		addProblem(state.OptHealth, program.Check(filepath.Join(l.Chroot, c.Program())))
 	}
-	if s.TLS.Enabled() {
+	if s.TLS.Enabled() || s.TLS.HasOwnCAs() {
 		all = append(all, unreadableCertificates(l, who, s)...)
 	}
 	return all

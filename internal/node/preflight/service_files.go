@@ -26,7 +26,7 @@ func inspectFiles(c *subject, s *state.Service) (all []config.Problem) {
 func (p *Process) keeps(s *state.Service, o state.Option) bool {
 	was := p.View.Service(s.Name)
 	switch o {
-	case state.OptTLSCertificate, state.OptTLSCRLFile:
+	case state.OptTLSCertificate, state.OptTLSCAFile, state.OptTLSCAPath, state.OptTLSCRLFile:
 		return p.CanKeepTLS(s)
 	case state.OptServerTLSCAFile:
 		return was != nil && was.ServerTLS == s.ServerTLS

@@ -26,17 +26,20 @@ const maxFaults = 100
 // fails, its error is the only fault. Otherwise Inspect reports the faults that Check ignores because
 // some clients can be served despite them.
 func Inspect(sv *state.Service) (all []Fault) {
-	if !sv.TLS.Enabled() {
+	if !sv.TLS.Enabled() && !sv.TLS.HasOwnCAs() {
 		return nil
-	}
-	if err := Check(sv, nil); errors.As(err, new(crlError)) {
-		return []Fault{{Option: state.OptTLSCRLFile, Err: err}}
-	} else if err != nil {
-		return []Fault{{Option: state.OptTLSCertificate, Err: err}}
 	}
 	authorities := state.OptTLSCAFile
 	if sv.TLS.CAFile == "" {
 		authorities = state.OptTLSCAPath
+	}
+	switch err := Check(sv, nil); {
+	case errors.As(err, new(crlError)):
+		return []Fault{{Option: state.OptTLSCRLFile, Err: err}}
+	case err != nil && !sv.TLS.Enabled():
+		return []Fault{{Option: authorities, Err: err}}
+	case err != nil:
+		return []Fault{{Option: state.OptTLSCertificate, Err: err}}
 	}
 	fsys := files.From(sv.Files)
 	listed, _ := listSources(fsys, &sv.TLS, nil) // Check has found no error above

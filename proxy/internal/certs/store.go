@@ -39,9 +39,10 @@ var ErrNoCertificate = errors.New("no certificate")
 
 // New reads the files that the settings name. If the files of a certificate in ssl_certificate are
 // missing or access is denied, it uses what the store previous has read from them. previous may be nil.
+// A route's target without a certificate gets a store that has only its CAs and revocation lists.
 func New(log *slog.Logger, sv *state.Service, keys *Tickets, previous *Store) (*Store, error) {
 	t := NewRejecting(log, sv, keys)
-	if !sv.TLS.Enabled() {
+	if !sv.TLS.Enabled() && !sv.TLS.HasOwnCAs() {
 		return nil, errors.New("ssl_certificate is not set")
 	}
 	if dir := sv.TLS.SNIPath; dir != "" {
@@ -88,6 +89,7 @@ type loadedCert struct {
 	stamps []files.Stamp
 	leaf   []byte            // the leaf certificate in DER; nil: no ssl_certificate, only client CAs
 	trust  [sha256.Size]byte // the digest of the CAs for client certificates
+	scope  Digest            // identifies the session tickets that are valid with it
 
 	stapleExpiry time.Time // when the OCSP response expires; zero: never
 }

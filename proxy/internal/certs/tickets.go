@@ -36,6 +36,24 @@ func (r *Tickets) Set(all []state.TicketKey) bool {
 	return true
 }
 
+// bind makes cfg issue tickets for a scope, and resume only the sessions of that scope. cfg refers to no
+// store afterwards, since a certificate may outlive its store.
+func (r *Tickets) bind(cfg *tls.Config, scope Digest) {
+	cfg.WrapSession = func(cs tls.ConnectionState, ss *tls.SessionState) ([]byte, error) {
+		ss.Extra = append(ss.Extra, scope[:])
+		return r.encrypt(cs, ss)
+	}
+	cfg.UnwrapSession = func(identity []byte, cs tls.ConnectionState) (*tls.SessionState, error) {
+		ss, err := r.decrypt(identity, cs)
+		if err != nil ||
+			ss == nil ||
+			!slices.ContainsFunc(ss.Extra, func(b []byte) bool { return string(b) == string(scope[:]) }) {
+			return nil, err
+		}
+		return ss, nil
+	}
+}
+
 func (r *Tickets) encrypt(cs tls.ConnectionState, ss *tls.SessionState) ([]byte, error) {
 	if shared := r.shared.Load(); shared != nil {
 		return shared.config.EncryptTicket(cs, ss)

@@ -2,17 +2,17 @@ package policy
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 
+	"pen/proxy/internal/certs"
 	"pen/proxy/internal/http1"
 	"pen/state"
 )
 
 // Connection is what a client has shown when it connected. It holds for all of its requests.
 type Connection struct {
-	serverName  string            // the name in the handshake; may be empty
-	certificate *x509.Certificate // nil: the client has shown no certificate
-	subject     string            // the subject of certificate
+	serverName string       // the name in the handshake; may be empty
+	proof      *certs.Proof // nil: the client was not asked for a certificate
+	subject    string       // the subject of the client's certificate
 
 	Port   uint16 // the port to which the client has connected; 0: none
 	Secure bool   // pen has ended the connection's TLS, see SetTLS
@@ -23,12 +23,12 @@ type Connection struct {
 }
 
 // SetTLS notes the result of the client's handshake with a service that has these settings.
-func (c *Connection) SetTLS(s *tls.ConnectionState, settings *state.TLS) {
+func (c *Connection) SetTLS(s *tls.ConnectionState, proof *certs.Proof, settings *state.TLS) {
 	c.Secure = true
 	c.serverName = s.ServerName
 	c.bound = settings.Client != state.ClientCertificateOff && settings.SNIPath != ""
-	if len(s.PeerCertificates) > 0 {
-		c.certificate = s.PeerCertificates[0]
-		c.subject = http1.Subject(c.certificate)
+	c.proof = proof
+	if leaf := proof.Leaf(); leaf != nil {
+		c.subject = http1.Subject(leaf)
 	}
 }

@@ -36,6 +36,8 @@ type Destination struct {
 	Reason   Reason          // why pen answers the request itself
 	WrongKey bool            // `auth bearer` has refused the key that the request has
 
+	Reconnect bool // only a new connection can get another answer
+
 	diverted bool         // a `divert` line has chosen the target
 	strip    int32        // how many leading bytes of the path the server does not get
 	path     string       // the path that the server gets instead of the client's; empty: no change
@@ -62,8 +64,9 @@ const (
 	Redirected                      // `redirect` answers
 	RequestRate                     // the client exceeds a request rate
 	Responded                       // `respond` answers
+	Revoked                         // the target's ssl_crl_file revokes the client's certificate
 	TunnelRefused                   // CONNECT is for a service without http_connect
-	Unauthorized                    // an auth check refuses the request
+	Unauthorized                    // an auth check, or the target's ssl_client_certificate, refuses the request
 	Reasons                         // the size of an array that is indexed by Reason
 )
 

@@ -43,7 +43,7 @@ func (q *inquiry) edits() (_ http1.Edits, edited bool) {
 	if !entry.edits && !last.edits && q.strip == 0 && q.path == "" && !q.private {
 		return http1.Edits{}, false
 	}
-	e := q.Connection.edits()
+	e := q.Connection.edits(q.certified)
 	e.Entry = entry.headers
 	if last != entry {
 		e.Routed = last.headers
@@ -57,14 +57,18 @@ func (q *inquiry) edits() (_ http1.Edits, edited bool) {
 }
 
 // edits returns Edits that change nothing, with the connection's values for the variables of header rules.
-func (c *Connection) edits() http1.Edits {
-	return http1.Edits{Port: c.Port, Subject: c.subject, Certificate: c.certificate}
+// The client's certificate is among them only if certified is set.
+func (c *Connection) edits(certified bool) http1.Edits {
+	if !certified {
+		return http1.Edits{Port: c.Port}
+	}
+	return http1.Edits{Port: c.Port, Subject: c.subject, Certificate: c.proof.Leaf()}
 }
 
 // UndecidedEdits returns the edits for pen's response to a request at the entry s that was refused
 // before Decide.
 func (s *Service) UndecidedEdits(c *Connection) (_ http1.Edits, edited bool) {
-	r, e := s.rules.Load(), c.edits()
+	r, e := s.rules.Load(), c.edits(c.proof.ByListener())
 	e.Entry = r.headers
 	return e, r.edits
 }

@@ -152,6 +152,8 @@ func (s *site) sources(view *state.View, sv *state.Service) *policy.Sources {
 		Lists:      s.lists,
 		HasACMEDir: sv.HTTP.ACMEDir != "",
 		Challenges: s.challenges,
+		Trust:      s.loadTrust(sv),
+		BehindTLS:  view.BehindTLS()[sv.Name],
 	}
 }
 

@@ -70,15 +70,15 @@ func TestRoutesOfClientsWithoutHTTP(t *testing.T) {
 	office, outside := netip.MustParseAddr(clerk), netip.MustParseAddr(stranger)
 	s := newSite(t, "no http; client_acl office; route a.test app; route @nontls ssh; "+app+ssh)
 	front := s.services["front"]
-	equal(t, "a.test", nameOf(front.RouteByName(office, []byte("a.test"))), "app")
-	equal(t, "b.test", nameOf(front.RouteByName(office, []byte("b.test"))), "none")
+	equal(t, "a.test", nameOf(front.RouteByName(office, []byte("a.test"), false)), "app")
+	equal(t, "b.test", nameOf(front.RouteByName(office, []byte("b.test"), false)), "none")
 	equal(t, "no TLS", nameOf(front.RouteWithoutTLS(office)), "ssh")
-	equal(t, "denied, a.test", nameOf(front.RouteByName(outside, []byte("a.test"))), "front")
+	equal(t, "denied, a.test", nameOf(front.RouteByName(outside, []byte("a.test"), false)), "front")
 	equal(t, "denied, no TLS", nameOf(front.RouteWithoutTLS(outside)), "none")
 	equal(t, "no routes, no TLS", nameOf(s.services["app"].RouteWithoutTLS(office)), "none")
 
 	s.configure("no http; route a.test app; route * ssh; " + app + ssh)
-	equal(t, "two names", nameOf(front.RouteByName(office, []byte("a.test,b.test"))), "none")
+	equal(t, "two names", nameOf(front.RouteByName(office, []byte("a.test,b.test"), false)), "none")
 	equal(t, "no route for no TLS", nameOf(front.RouteWithoutTLS(office)), "none")
 }
 

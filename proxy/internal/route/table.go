@@ -23,6 +23,7 @@ type Table struct {
 	wildcard     map[string]paths // keyed by what follows the "*": ".example.com", or "" for "*" alone
 	partial      []paths          // names for which state.IsPartialName holds, in order of precedence
 	nonTLS       string
+	hasUnopened  bool
 	hasPaths     bool
 	hasWildNames bool // a name other than "*" contains a wildcard
 }
@@ -38,7 +39,8 @@ type pathRoute struct {
 
 // Match is where a request goes. The zero value means that no route matches.
 type Match struct {
-	Service string
+	Service     string
+	Passthrough bool // the name's TLS is not ended, so no request may take this route
 	Rewrite
 }
 
@@ -61,7 +63,7 @@ func (m Match) String() string {
 
 // New makes routes ready for use.
 func New(routes state.Routes) *Table {
-	t := &Table{exact: map[string]paths{}, wildcard: map[string]paths{}}
+	t := &Table{exact: map[string]paths{}, wildcard: map[string]paths{}, hasUnopened: routes.HasUnopened()}
 	partial := map[string]paths{}
 	for pattern, to := range routes {
 		if pattern == state.NonTLS {
@@ -71,7 +73,7 @@ func New(routes state.Routes) *Table {
 		name, path := to.Split(pattern)
 		t.hasPaths = t.hasPaths || name != pattern
 		t.hasWildNames = t.hasWildNames || (name != "*" && strings.Contains(name, "*"))
-		r := pathRoute{path, Match{Service: to.To}, name}
+		r := pathRoute{path, Match{Service: to.To, Passthrough: to.Passthrough}, name}
 		names := t.exact
 		if state.IsPartialName(name) {
 			names = partial
@@ -98,6 +100,9 @@ func New(routes state.Routes) *Table {
 
 // NonTLS returns the service for clients that do not begin with TLS; empty: there is no such route.
 func (t *Table) NonTLS() string { return t.nonTLS }
+
+// HasUnopened reports whether there is a `passthrough` or `@nontls` route.
+func (t *Table) HasUnopened() bool { return t.hasUnopened }
 
 // HasNames reports whether a request's host can decide its route.
 func (t *Table) HasNames() bool { return t.hasWildNames || len(t.exact) > 0 }
