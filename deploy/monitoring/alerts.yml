@@ -141,7 +141,7 @@ groups:
           description: "They cannot reach each other. penctl doctor on each shows which path is blocked."
       # Refusals that the settings intend, such as a prompt for a password, do not count.
       - alert: PenClientsRefused
-        expr: sum by (job, service, reason) (rate(pen_service_refused_total{reason!~"banned|tls_revoked|path|auth"}[5m])) > 0.1
+        expr: sum by (job, service, reason) (rate(pen_service_refused_total{reason!~"banned|tls_revoked|path|auth|misdirected"}[5m])) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:

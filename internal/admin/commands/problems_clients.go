@@ -73,9 +73,16 @@ func addSettingFacts(f *facts.Service, v *state.View, s *state.Service) {
 	f.RedirectsToHTTPS = s.HTTP.RedirectPort != 0
 	for pattern, route := range s.Routes {
 		f.Routes[pattern] = route.To
+		if route.Passthrough {
+			f.Passthrough = append(f.Passthrough, pattern)
+		}
 		if status := fixedStatus(v.Service(route.To)); status != 0 {
 			f.RouteStatuses[pattern] = status
 		}
+	}
+	slices.Sort(f.Passthrough)
+	if s.TLS.AsksClients() && v.BehindTLS()[s.Name] {
+		f.ClientCertificate = s.Format(state.OptTLSClient)
 	}
 	for _, d := range s.Diverts {
 		f.Diverts = append(f.Diverts, facts.Divert{Condition: d.Condition.String(), Service: d.To, Status: fixedStatus(v.Service(d.To))})
@@ -128,7 +135,7 @@ func (h *Handler) outcomes(s *state.Service, figures *proxy.ServiceStats) (reque
 	clients.Total = figures.Accepted + requests.Total
 	for reason, n := range figures.Refused {
 		switch reason {
-		case "banned", "tls_revoked", "path", "auth": // the operator intends these refusals
+		case "banned", "tls_revoked", "path", "auth", "misdirected": // the operator intends these refusals
 		case "no_server", "all_down", "tls_certificate":
 			// These are reported as problems of their own, which end with the repair.
 		default:

@@ -106,7 +106,7 @@ var refusalTexts = map[string]string{
 	"http_timeout":    "its request took too long",
 	"http_crowded":    "too many clients have yet to send their request",
 	"no_route":        "no route has the name and path that it asks for",
-	"misdirected":     "it asks for a name of another service than in its TLS handshake",
+	"misdirected":     "it asks for a name that needs a TLS handshake of its own",
 	"service_full":    "the service has no free connection slot",
 	"banned":          "the address is banned",
 	"acme_crowded":    "too many challenges of ACME are asked for",

@@ -359,6 +359,18 @@ function certificateLabel(c, now) {
 
 const targetLabel = (condition, service, status) => [`${condition} → ${service}${status ? ` (status ${status})` : ""}`, ""];
 
+function routeLabel(s, pattern, to) {
+  if (s.passthrough?.includes(pattern)) return [`${pattern} → ${to} (passthrough)`, ""];
+  return targetLabel(pattern, to, s.route_statuses?.[pattern]);
+}
+
+const certificateWords = { require: "need a certificate", request: "are asked for a certificate" };
+
+function clientLabels(s) {
+  const words = [s.checks_clients && "limited by an access list", certificateWords[s.client_certificate]];
+  return words.filter(Boolean).map((text) => [text, ""]);
+}
+
 // checkLabels returns the one check that all servers of a service have, if the holder reports it.
 function checkLabels(s) {
   const [v] = s.servers;
@@ -373,9 +385,9 @@ function showSetup(e, s, n) {
   const groups = [
     ["Health check", checkLabels(s)],
     ["Certificates", [s.certificates ?? [], s.file_certificate ?? []].flat().map((c) => certificateLabel(c, n.time))],
-    ["Clients", s.checks_clients ? [["limited by an access list", ""]] : []],
+    ["Clients", clientLabels(s)],
     ["Redirect", s.redirects_to_https ? [["to HTTPS", ""]] : []],
-    ["Routes", Object.entries(s.routes ?? {}).map(([pattern, to]) => targetLabel(pattern, to, s.route_statuses?.[pattern]))],
+    ["Routes", Object.entries(s.routes ?? {}).map(([pattern, to]) => routeLabel(s, pattern, to))],
     ["Diverted", (s.diverts ?? []).map((d) => targetLabel(d.condition, d.service, d.status))],
     ["Paths", (s.protected_paths ?? []).map(pathLabel)],
   ].filter(([, labels]) => labels.length);
