@@ -70,6 +70,9 @@ func (s *Statement) prepares(c *checks) bool {
 	if s.Keyword.Name == "ssl_servers_ca_file" && own.ServerTLS.Mode != state.ServerTLSOff {
 		return true // between `ssl_servers insecure` and `verify`
 	}
+	if isCAKeyword(s.Keyword.Name) && c.behindTLS[s.Service] {
+		return true // ssl_client_certificate is refused without the CAs
+	}
 	return slices.Contains(preparations, s.Keyword.Name) || (s.Keyword.PerService && len(own.listeners()) == 0)
 }
 
@@ -96,7 +99,9 @@ func (s *Statement) sideEffects(last, now *checks) (all Report) {
 			if len(before.listeners()) == 0 && after.actsElsewhere() { // as a line of `defaults` may
 				continue
 			}
-			strict := declarations[k.Name].guards && k.Name != "ssl_key"
+			// A target's CAs cannot be removed before its ssl_client_certificate.
+			isLeftOver := isCAKeyword(k.Name) && s.Keyword.Name == "ssl_client_certificate" && service.Name == s.Service
+			strict := declarations[k.Name].guards && k.Name != "ssl_key" && !isLeftOver
 			what := "after this command, " + inService(service.Name, k.Name+" "+why)
 			if strict {
 				what += "; remove that setting first, or change both in a file"

@@ -19,7 +19,7 @@ func (c *checks) diverts(s *state.Service) {
 		case !connects(s) || !connects(to):
 			c.errorf(at, "%s: requests are diverted between services of TCP, without dsr_if and dummy", at.word)
 		default:
-			c.routeTarget(at, s, to)
+			c.routeTarget(at, "", s, to)
 			c.divertCondition(at, d.Condition, s, to)
 			c.headerPhrase(at, "divert header "+d.Header, d.Condition, "write a line for each")
 			c.coveredDivert(at, d, s.Diverts[:i])

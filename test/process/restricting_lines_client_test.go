@@ -35,10 +35,13 @@ const (
 var siteProtocols = map[string]siteProtocol{
 	"tcp":    {offers: streams},
 	"udp":    {lines: "protocol udp", datagrams: true},
-	"tls":    {lines: withTLS, offers: streams, secure: true},
+	"tls":    {lines: withTLS, offers: hostNames, secure: true},
 	"http1":  {lines: "http", offers: requests},
 	"mutual": {lines: "http; " + withClientsOfStaff, offers: requests, secure: true},
 	"http2":  {lines: "http; " + withTLS, offers: requests, secure: true, http2: true},
+
+	"passthrough": {lines: "http; " + withTLS, offers: unopened, secure: true},
+	"nontls":      {lines: "http; " + withTLS, offers: unopened},
 }
 
 // A siteClient does all that the restrictions name. It posts two bytes to /admin with a malformed
@@ -127,12 +130,20 @@ func (c *siteClient) post(conn net.Conn) (*http.Response, error) {
 	return http.ReadResponse(bufio.NewReader(conn), request)
 }
 
-// startSiteServers serves datagrams and plain HTTP at an address. It refuses /gate, and keeps each other
-// response open.
-func startSiteServers(t *testing.T, address string) {
+// startSiteServers serves datagrams and HTTP at an address, over TLS if secure is set. It refuses /gate, and
+// keeps each other response open.
+func startSiteServers(t *testing.T, address string, secure bool) {
 	ln, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if secure {
+		text := []byte(rig.Certificate(t))
+		pair, err := tls.X509KeyPair(text, text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ln = tls.NewListener(ln, &tls.Config{Certificates: []tls.Certificate{pair}})
 	}
 	server := &http.Server{ErrorLog: log.New(io.Discard, "", 0), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/gate" {

@@ -38,6 +38,9 @@ type restriction struct {
 	ofPort     bool // it names only the clients of its own service's port
 	ofServers  bool // it names only the clients that get its own service's servers
 	ofPlain    bool // it names only clients without TLS
+
+	ofCertified bool // it names only clients that show a certificate
+	ofEnded     bool // it names only the clients whose TLS pen ends
 }
 
 var restrictions = []restriction{
@@ -56,7 +59,7 @@ var restrictions = []restriction{
 	{lines: "client_rate 1/3600; acl l permit 192.0.2.0/24; client_exempt_acl l; acl l deny 198.51.100.7", incomplete: true},
 	{lines: "request_rate 1/3600", weaker: "request_rate 9/1"},
 	{lines: "proxy_in local", weaker: "proxy_in office", ofPort: true},
-	{lines: "client_from X-Forwarded-For local", weaker: "client_from X-Client local", ofPort: true},
+	{lines: "client_from X-Forwarded-For local", weaker: "client_from X-Client local", ofPort: true, ofEnded: true},
 	{lines: "maintenance", weaker: "maintenance except local"},
 	{lines: "maintenance except office", weaker: "maintenance except local"},
 	{lines: "body_max 1", weaker: "body_max 9"},
@@ -78,13 +81,15 @@ var restrictions = []restriction{
 	{lines: "auth forward gate /gate if method POST", weaker: "auth forward gate /gate if method POST except /admin"},
 	{lines: "route */admin closed", weaker: "route */admin gate"},
 	{lines: "divert method POST closed", weaker: "divert method POST gate", ofServers: true},
-	{lines: "ssl_certificate {dir}/cert.pem", ofPort: true, ofPlain: true},
-	{lines: "acme a.test", ofPort: true, ofPlain: true},
-	{lines: "ssl_option no_tlsv1.2", weaker: "ssl_option no_tlsv1.3", ofPort: true},
-	{lines: "ssl_ciphers ECDHE+CHACHA20", weaker: "ssl_ciphers HIGH", ofPort: true},
+	{lines: "ssl_certificate {dir}/cert.pem", ofPort: true, ofPlain: true, ofEnded: true},
+	{lines: "acme a.test", ofPort: true, ofPlain: true, ofEnded: true},
+	{lines: "ssl_option no_tlsv1.2", weaker: "ssl_option no_tlsv1.3", ofPort: true, ofEnded: true},
+	{lines: "ssl_ciphers ECDHE+CHACHA20", weaker: "ssl_ciphers HIGH", ofPort: true, ofEnded: true},
 	{lines: "ssl_client_certificate require", incomplete: true},
 	{lines: "ssl_ca_file {dir}/others/ca.pem; ssl_client_certificate require", weaker: "ssl_client_certificate off"},
 	{lines: "no ssl_ca_file; ssl_ca_path {dir}/others; ssl_client_certificate require"},
+	{lines: "ssl_ca_file {dir}/staff.pem; ssl_client_certificate require; ssl_crl_file {dir}/revoked.pem", weaker: "ssl_crl_file {dir}/empty.pem"},
+	{lines: "ssl_ca_file {dir}/staff.pem; ssl_client_certificate request; ssl_crl_file {dir}/revoked.pem", ofCertified: true},
 	{lines: "ssl_crl_file {dir}/revoked.pem", weaker: "ssl_crl_file {dir}/empty.pem"},
 	{lines: "ssl_servers insecure", weaker: "ssl_servers off", ofServers: true},
 	{lines: "ssl_servers_ca_file {dir}/staff.pem", incomplete: true, ofServers: true},
@@ -108,13 +113,19 @@ type siteNeed uint8
 const (
 	anyProtocol siteNeed = iota
 	streams
+	hostNames
 	requests
+	unopened // the listener ends TLS, but passes this client through; no other place has that
 )
 
 const (
 	plainSite  = "service a; {front}; {server}"
 	routedSite = "service a; {front}; route * b; service b; {server}"
 	spareSite  = plainSite + "; service b; {server}"
+	namedSite  = "service a; {front}; route a.test b; route * gate; service b; {server}"
+
+	passingSite   = "service a; {front}; route a.test b passthrough; route @nontls b"
+	passingTarget = "service b; {server}"
 )
 
 var linePlaces = []linePlace{
@@ -131,6 +142,12 @@ var linePlaces = []linePlace{
 	{name: "in a listener with servers and routes", file: plainSite + "; route a.test b; {line}; service b; {server}", needs: requests, pastServer: true},
 	{name: "in a listener that diverts", file: plainSite + "; divert header Host b; {line}; service b; {server}", needs: requests, pastServer: true},
 	{name: "in a target", file: routedSite + "; {line}", needs: streams},
+	{name: "in the target of a name", file: namedSite + "; {line}", needs: hostNames},
+	{name: "in the target of a path", file: plainSite + "; route */admin/a b; service b; {server}; {line}", needs: requests},
+	{name: "in the target of a second port", file: "service c; listen {second}; http; " + withTLS + "; route * b; " + routedSite + "; {line}", needs: requests},
+	{name: "in a listener with passthrough", file: passingSite + "; {line}; " + passingTarget, needs: unopened, pastServer: true},
+	{name: "in the target of passthrough", file: passingSite + "; " + passingTarget + "; {line}", needs: unopened},
+	{name: "in defaults before passthrough", file: "defaults; {line}; " + passingSite + "; " + passingTarget, needs: unopened},
 	{name: "in a target of divert", file: plainSite + "; divert header Host b; service b; {server}; {line}", needs: requests},
 	{name: "in a target that answers", file: "service a; {front}; route * b; service b; respond 200; {line}", needs: requests, pastServer: true},
 	{name: "in a target that listens", file: routedSite + "; {front2}; {line}", needs: streams, ownPort: true},
@@ -142,6 +159,15 @@ var linePlaces = []linePlace{
 	{name: "as a command to a listener with only routes", file: routedSite, commands: "service a {line}", needs: streams},
 	{name: "as a command to a target", file: routedSite, commands: "service b {line}", needs: streams},
 	{name: "as a command to a target that listens", file: routedSite + "; {front2}", commands: "service b {line}", needs: streams, ownPort: true},
+	{name: "as a command to the target of a name", file: namedSite, commands: "service b {line}", needs: hostNames},
+	{
+		name: "as a command to a listener with passthrough", file: passingSite + "; " + passingTarget, commands: "service a {line}",
+		needs: unopened, pastServer: true,
+	},
+	{
+		name: "as a command to the target of passthrough", file: passingSite + "; " + passingTarget, commands: "service b {line}",
+		needs: unopened,
+	},
 	{name: "as a command before a route", file: spareSite, commands: "service b {line}; service a route * b", needs: streams},
 }
 
@@ -175,7 +201,7 @@ func TestAnAcceptedRestrictionIsEnforced(t *testing.T) {
 	for i, p := range linePlaces {
 		for j, name := range slices.Sorted(maps.Keys(siteProtocols)) {
 			protocol := siteProtocols[name]
-			if protocol.offers < p.needs {
+			if protocol.offers < p.needs || (protocol.offers == unopened && p.needs != unopened) {
 				continue
 			}
 			wanted++
@@ -236,7 +262,7 @@ func newRestrictedSite(t *testing.T, p linePlace, protocol siteProtocol) *restri
 	} {
 		rig.WriteFile(t, s.dir, name, text)
 	}
-	startSiteServers(t, s.backendAddr(0))
+	startSiteServers(t, s.backendAddr(0), protocol.offers == unopened && protocol.secure)
 	cmd := exec.Command(rig.ChosenBin(t, *otherPen)+"/pen", rig.AsRoot("-f", "-C", s.control, "-F", s.writeFile(restriction{}))...)
 	cmd.Env = append(rig.Env(), "SSL_CERT_FILE="+s.dir+"/staff.pem") // the system's CAs
 	s.Process = rig.StartCmd(t, s.dir, cmd)
@@ -278,7 +304,10 @@ func (s *restrictedSite) tryAll() map[string]string {
 		hasNoSecond := strings.Contains(s.file, "{weaker}") && r.weaker == ""
 		hasItAlready := strings.Contains(s.client.lines, r.lines)
 		isOverridden := strings.HasPrefix(s.file, "defaults") && strings.Contains(s.client.lines, "ssl_ca_file") && strings.Contains(r.lines, "ssl_ca_file")
-		if hasNoSecond || hasItAlready || isOverridden || (r.ofPlain && s.client.secure) || (r.ofServers && s.pastServer) {
+		isNotNamed := (r.ofPlain && s.client.secure) ||
+			(r.ofEnded && s.needs == unopened) ||
+			(r.ofCertified && !s.client.secure)
+		if hasNoSecond || hasItAlready || isOverridden || isNotNamed || (r.ofServers && s.pastServer) {
 			continue
 		}
 		outcome, reply := s.try(r)

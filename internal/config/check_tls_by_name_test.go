@@ -1,0 +1,104 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+const (
+	tlsFront    = "service front; listen 443; http; ssl_certificate /c; "
+	plainFront  = "service plain; listen 80; http; "
+	siteTarget  = "; service site; server a 10.0.0.1:80"
+	adminTarget = "; service admin; server a 10.0.0.2:80"
+	vaultTarget = "; service vault; server a 10.0.0.3:8200"
+	ofStaff     = "; ssl_client_certificate require; ssl_ca_file /staff"
+)
+
+// expectFindings fails unless the first finding of each text contains the wanted words, or there is none
+// for "". Semicolons separate the lines.
+func expectFindings(t *testing.T, cases [][2]string) {
+	t.Helper()
+	for _, c := range cases {
+		text, want := c[0], c[1]
+		statements := read(t, strings.ReplaceAll(text, "; ", "\n")+"\n")
+		got := Checker{}.Examine(plan(t, statements), statements)
+		if want == "" && len(got) > 0 {
+			t.Errorf("%s: got %v, want no finding", text, got)
+		}
+		if want != "" && (got.OK() || !strings.Contains(got.Err().Error(), want)) {
+			t.Errorf("%s: got %v, want an error with %q", text, got, want)
+		}
+	}
+}
+
+func TestCheckOfClientCertificatesByName(t *testing.T) {
+	const byName = tlsFront + "route admin.test admin"
+	const inDefaults = "defaults; route admin.test admin; " + tlsFront + plainFront
+	expectFindings(t, [][2]string{
+		{byName + adminTarget + ofStaff + "; ssl_crl_file /list", ""},
+		{byName + adminTarget + "; ssl_client_certificate request; ssl_ca_path /cas", ""},
+		{"service front; listen 443; ssl_certificate /c; route *.test admin" + adminTarget + ofStaff, ""},
+		{byName + "; ssl_client_certificate request; ssl_ca_file /all" + adminTarget + ofStaff, ""},
+		{byName + ofStaff + adminTarget + "; ssl_client_certificate require", ""},
+		{byName + ofStaff + adminTarget + "; ssl_ca_file /staff", ""},
+		{byName + adminTarget + "; listen 8443; ssl_certificate /c; ssl_ca_file /chain", ""},
+		{byName + adminTarget + "; ssl_client_certificate require", "needs the clients' CAs"},
+		{byName + adminTarget + "; ssl_ca_file /staff", "ssl_ca_file has no effect without `ssl_client_certificate require`"},
+		{byName + "; ssl_ca_file /staff" + adminTarget + "; ssl_ca_file /staff", "ssl_ca_file has no effect"},
+		{byName + ofStaff + adminTarget + "; ssl_crl_file /list", "ssl_crl_file has no effect without ssl_client_certificate"},
+		{byName + ofStaff + adminTarget + "; ssl_client_certificate require; ssl_crl_file /list", "needs the CAs that have signed it"},
+
+		// A second way.
+		{byName + "; route admin.test/api site" + adminTarget + ofStaff + siteTarget + ofStaff, ""},
+		{byName + "; route www.test/admin admin" + adminTarget + ofStaff, "route www.test/admin: the handshake cannot know"},
+		{byName + "; route */admin admin" + adminTarget + ofStaff, "route */admin: the handshake cannot know"},
+		{tlsFront + "route */admin admin" + ofStaff + adminTarget + ofStaff, ""},
+		{tlsFront + "route */admin admin; ssl_client_certificate request; ssl_ca_file /staff" + adminTarget + ofStaff, ""},
+		{tlsFront + "route */admin admin; ssl_client_certificate request; ssl_ca_file /all" + adminTarget + ofStaff, "cannot know"},
+		{byName + "; server a 10.0.0.9:80; divert method PUT admin" + adminTarget + ofStaff, "divert method PUT: the handshake cannot know"},
+		{tlsFront + "route admin* admin; route *.example.com site" + adminTarget + ofStaff + siteTarget, "lets requests bypass route admin*"},
+		{inDefaults + "redirect https" + adminTarget + ofStaff, ""},
+		{inDefaults + "server a 10.0.0.9:80" + adminTarget + ofStaff + "; redirect https", ""},
+		{inDefaults + "server a 10.0.0.9:80" + adminTarget + ofStaff, "this port has no TLS"},
+		{byName + "; service tcp; listen 444; route * admin" + adminTarget + ofStaff, "would bypass ssl_client_certificate"},
+		{byName + adminTarget + ofStaff + "; listen 8080; http", "listen: service admin requires a client certificate"},
+
+		// A line of defaults leaves a site alone that nobody reaches with TLS.
+		{"defaults" + ofStaff + "; " + byName + "; " + plainFront + "route * site" + adminTarget + siteTarget, ""},
+		{"defaults" + ofStaff + "; " + byName + "; " + plainFront + "route * admin" + adminTarget, "this port has no TLS"},
+	})
+}
+
+func TestCheckOfPassthrough(t *testing.T) {
+	const passing = tlsFront + "route vault.test vault passthrough"
+	const ssh = tlsFront + "route @nontls vault"
+	const inDefaults = "defaults; route vault.test vault passthrough; " + tlsFront + plainFront
+	cases := [][2]string{
+		{passing + "; route www.test site; route *.test/api site" + vaultTarget + siteTarget + "; path /a deny", ""},
+		{"service front; listen 443; route vault.test vault passthrough" + vaultTarget, ""},
+		{"service front; listen 443; ssl_certificate /c; route vault.test vault passthrough" + vaultTarget + "; maintenance", ""},
+		{passing + vaultTarget + "; health https /", ""},
+		{passing + "; route vault.test/ui site" + vaultTarget + siteTarget, "route vault.test/ui can never match, since route vault.test has passthrough"},
+		{tlsFront + "route *.test vault passthrough; route a.test/ui site" + vaultTarget + siteTarget, "add a route for a.test without a path"},
+		{tlsFront + "route *.test vault passthrough; route a.test/ui site; route a.test site" + vaultTarget + siteTarget, ""},
+		{passing + "; route */admin closed" + vaultTarget + "; service closed; respond 403", "passthrough hides their paths"},
+		{tlsFront + "route 10.0.0.9 vault passthrough" + vaultTarget, "send no address as a name"},
+		{tlsFront + "route a.test front passthrough", "cannot have http"},
+		{inDefaults + "redirect https" + vaultTarget, ""},
+		{inDefaults + "server a 10.0.0.9:80" + vaultTarget, "passthrough needs ssl_certificate"},
+	}
+	for _, front := range []string{passing, ssh} {
+		for _, line := range []string{"path /a deny", "auth basic /users", "body_max 1", "request_rate 1/1", ofStaff[2:]} {
+			cases = append(cases, [2]string{front + "; " + line + vaultTarget, "move it to the targets of the other routes"})
+		}
+		for _, line := range []string{"path /a deny", "auth basic /users", "body_max 1", "request_rate 1/1", "respond 403"} {
+			cases = append(cases, [2]string{front + vaultTarget + "; " + line, "needs http"})
+		}
+		cases = append(cases,
+			[2]string{front + vaultTarget + ofStaff, "cannot have ssl_client_certificate"},
+			[2]string{front + vaultTarget + "; ssl_servers verify", "cannot have http, ssl_certificate or ssl_servers"},
+			[2]string{front + "; maintenance" + vaultTarget + "; maintenance; proxy_out v2", ""},
+		)
+	}
+	expectFindings(t, cases)
+}
