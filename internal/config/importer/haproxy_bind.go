@@ -19,6 +19,8 @@ type listener struct {
 	proxied bool // clients send a PROXY header
 	v6only  bool
 	lines   []line // settings that belong to it
+
+	verified []verifiedName
 }
 
 // bind stores a `bind` line, which is parsed only if its section is used.
@@ -56,6 +58,7 @@ func (p *proxy) ranges() (all []boundRange) {
 				r.tls = options.tls
 				r.proxied = options.proxied
 				r.lines = options.lines
+				r.verified = options.verified
 				r.v6only = r.host == "::" && v6only
 				all = append(all, r)
 			}
@@ -134,6 +137,7 @@ func (p *proxy) joinFamilies(all []listener) []listener {
 func (l *listener) hasOptionsOf(other *listener) bool {
 	return l.tls == other.tls &&
 		l.proxied == other.proxied &&
+		verifySame(l.verified, other.verified) &&
 		slices.EqualFunc(l.lines, other.lines, func(a, b line) bool { return slices.Equal(a.words, b.words) })
 }
 
@@ -141,6 +145,7 @@ func (l *listener) hasOptionsOf(other *listener) bool {
 type bindSettings struct {
 	tls, proxied bool
 	lines        []line
+	verified     []verifiedName
 }
 
 // bindValued are the options of `bind` that take a value.
@@ -181,12 +186,14 @@ func (p *proxy) bindOptions(s *statement) (b bindSettings) {
 		case "default-crt":
 			certificates = slices.Insert(certificates, 0, h.certificate(s, value))
 		case "crt-list":
-			certificates = append(certificates, h.certificateList(s, value)...)
+			paths, verified := h.certificateList(s, value, len(certificates) > 0)
+			certificates = append(certificates, paths...)
+			b.verified = append(b.verified, verified...)
 		case "ca-file", "ca-verify-file":
 			authority = h.file("ca-base", value)
 			authorities[option] = authority
 		case "verify":
-			verify = map[string]string{"required": "require", "optional": "request"}[value]
+			verify = verifyModes[value]
 		case "ciphers":
 			b.lines = append(b.lines, h.ciphers(s.at, value)...)
 		case "ssl-min-ver", "ssl-max-ver", "no-tlsv12", "force-tlsv13", "no-tlsv13", "force-tlsv12", "force-tlsv11", "force-tlsv10", "force-sslv3":

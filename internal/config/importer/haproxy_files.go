@@ -3,6 +3,7 @@ package importer
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode"
 )
@@ -36,20 +37,27 @@ func listPath(s *statement, name string) string {
 	return name
 }
 
-// certificateList returns the certificates of a crt-list.
-func (h *haproxy) certificateList(bind *statement, name string) (paths []string) {
+// certificateList returns the certificates of a crt-list, and the names for which it asks for client
+// certificates. Without hasDefault, its first line also serves all names that no other line has.
+func (h *haproxy) certificateList(bind *statement, name string, hasDefault bool) (paths []string, verified []verifiedName) {
 	lines, _ := h.listFile(bind, name)
-	for _, line := range lines {
+	for i, line := range lines {
 		fields := strings.Fields(line)
-		paths = append(paths, h.certificate(bind, fields[0]))
-		switch rest := strings.Join(fields[1:], " "); {
+		if path := h.certificate(bind, fields[0]); !slices.Contains(paths, path) {
+			paths = append(paths, path)
+		}
+		rest := strings.Join(fields[1:], " ")
+		switch names := h.verifiedNames(bind, rest); {
+		case len(names) > 0 && (hasDefault || i > 0):
+			verified = append(verified, names...)
+			h.notes.add(needless, bind.at, "crt-list", "pen chooses a certificate by the names in it")
 		case strings.Contains(rest, "verify "), strings.Contains(rest, "-file "):
-			h.notes.add(blocking, bind.at, "crt-list", "its options for client certificates are left out: give these names a port with `ssl_client_certificate`")
+			h.notes.add(blocking, bind.at, "crt-list", unverifiedNames)
 		case rest != "":
 			h.notes.add(missing, bind.at, "crt-list", "its options and filters are left out: pen chooses a certificate by the names in it")
 		}
 	}
-	return paths
+	return paths, verified
 }
 
 // knownExtensions are the file extensions that need no warning in a directory of certificates: pen

@@ -143,12 +143,12 @@ func (h *haproxy) serve(to *setup, p *proxy) {
 	}
 	for i, routes := range plans {
 		l, rest := &listeners[i], routes[0]
-		s := &service{name: p.name, at: l.from.at, listen: l.listen, further: l.further, everyNode: true}
+		s := &service{name: p.name, at: l.from.at, listen: l.listen, further: l.further, everyNode: true, verified: l.verified}
 		if len(listeners) > 1 && l.port > 0 {
 			s.name = fmt.Sprintf("%s-%d", p.name, l.port)
 		}
 		// A cookie is valid in one service, which the listeners then have to share.
-		if len(routes) > 1 || (rest.back != nil && rest.back.set["cookie"] != nil && p.reads && uses[rest.back] > 1) {
+		if len(routes) > 1 || p.isInner || (rest.back != nil && rest.back.set["cookie"] != nil && p.reads && uses[rest.back] > 1) {
 			f.withRoutes(s, l, routes)
 		} else {
 			f.withoutRoutes(s, l, rest.decision)
@@ -196,7 +196,9 @@ func (f *frontend) admit(s *service, l *listener, served clients) {
 		aboutPeers, rules = splitAt(rules, atSession)
 		if peers := f.admitted(aboutPeers, l); peers == "" {
 			s.say(s.at, "proxy_in", "0")
-			f.h.notes.add(needless, s.at, "accept-proxy", "as with haproxy, any client's PROXY header is trusted: put the upstream balancers into an access list, and name it in `proxy_in`")
+			if !f.isInner {
+				f.h.notes.add(needless, s.at, "accept-proxy", "as with haproxy, any client's PROXY header is trusted: put the upstream balancers into an access list, and name it in `proxy_in`")
+			}
 		} else {
 			f.restrict(s, "proxy_in", peers)
 			for _, r := range aboutPeers {
@@ -251,6 +253,7 @@ func (f *frontend) withRoutes(s *service, l *listener, routes []plannedRoute) {
 		routes = routes[1:]
 	} else if !f.reads &&
 		!l.tls &&
+		rest.back.inner == nil &&
 		slices.ContainsFunc(f.target(rest.decision, l).servers, func(v server) bool { return v.port%1000 != 443 }) {
 		rest.by.report(danger, "routes by SNI close a connection that does not begin with a TLS handshake: if these servers speak another protocol, give them a port of their own")
 		rest.by.report(needless, nonTLSRoute)
@@ -261,7 +264,9 @@ func (f *frontend) withRoutes(s *service, l *listener, routes []plannedRoute) {
 	unasked := false
 	var asked *statement
 	for _, r := range routes {
-		s.routes = append(s.routes, route{r.by.at, routePattern(r.name, r.path), f.target(r.decision, l), r.strip != "", r.prefix})
+		s.routes = append(s.routes, route{
+			at: r.by.at, pattern: routePattern(r.name, r.path), to: f.target(r.decision, l), strip: r.strip != "", prefix: r.prefix,
+		})
 		if f.reads && r.back != nil {
 			_, option := f.forwardFor(r.back, l.scheme())
 			asked, unasked = cmp.Or(asked, option), unasked || option == nil

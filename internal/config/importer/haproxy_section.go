@@ -34,6 +34,9 @@ type proxy struct {
 	reads     bool               // its services can parse requests
 	upgraded  bool               // its `mode http` is from upgradeToHTTP
 
+	inner   *proxy // the frontend that is its only server, see findInnerFrontends
+	isInner bool   // it is such a frontend
+
 	asFrontend, asBackend int          // how many services with servers were made from this section, in each role
 	limited               []config.Pos // its servers that have a maxconn
 }

@@ -147,8 +147,8 @@ func (p *proxy) serverAddress(b *backendServer, s *statement, i int) bool {
 	case host == "" || host == "0.0.0.0" || host == "*":
 		p.h.notes.add(danger, s.at, s.subject(i+1), "pen connects to configured servers, not to the client's original destination")
 		return false
-	case strings.HasPrefix(host, "/") && p.h.global.has("chroot"): // haproxy's path is relative to its chroot
-		host = p.h.file("chroot", "."+host)
+	case strings.HasPrefix(host, "/"):
+		host = p.h.serverPath(host)
 	}
 	b.address = host
 	b.destination = port

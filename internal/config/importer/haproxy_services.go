@@ -14,6 +14,7 @@ import (
 // routes.
 func (h *haproxy) services(to *setup) {
 	h.globalLines(to)
+	h.findInnerFrontends()
 	for _, p := range h.proxies {
 		p.upgradeToHTTP()
 		p.readRules()
@@ -40,6 +41,8 @@ func (h *haproxy) services(to *setup) {
 	for _, s := range h.targets {
 		to.serve(s, s.name, h.notes)
 	}
+	h.joinFrontends(to)
+	h.verifyByName(to)
 	for _, p := range h.proxies {
 		if p.kind == "backend" && !p.inFile {
 			p.leaveOut(missing, "no service in the new file uses these servers")
@@ -63,6 +66,7 @@ func (p *proxy) leaveOut(s severity, why string) {
 // connections. p is the frontend, and port the port at which its clients arrive.
 func (h *haproxy) balance(s *service, p, back *proxy, port int) {
 	servers := back.backendServers()
+	s.inner = back.inner
 	h.settings(s, p, back)
 	for _, b := range servers {
 		if b.source != servers[0].source || b.slowStart != servers[0].slowStart {

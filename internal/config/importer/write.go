@@ -42,6 +42,9 @@ func (w *writer) setup(s *setup) {
 		for _, r := range service.routes {
 			if slices.Contains(s.services, r.to) {
 				words := []string{"route", r.pattern, r.to.name}
+				if r.passthrough {
+					words = append(words, "passthrough")
+				}
 				if r.strip {
 					words = append(words, strings.Fields("strip "+r.prefix)...)
 				}
