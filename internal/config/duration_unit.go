@@ -43,7 +43,8 @@ func (c *checks) bareTimes(statements []Statement) {
 	reported := map[Pos]bool{} // a line of `defaults` has a copy in each service
 	for i := range statements {
 		s := &statements[i]
-		if len(s.Args) != 1 || s.generated || s.quiet || reported[s.Pos] || !lacksUnit(s.Keyword.Name, s.Args[0].Text) {
+		isExempt := s.generated || s.quiet || reported[s.Pos]
+		if isExempt || len(s.Args) != 1 || !lacksUnit(s.Keyword.Name, s.Args[0].Text) {
 			continue
 		}
 		words := fileWords(s.Text) // Args has the time in seconds, however it was written

@@ -35,7 +35,8 @@ func (m *Mentioned) NewDefaults(v, seed *state.View, l *Local) (ops []state.Op) 
 			}
 		}
 		for _, line := range impliedLines {
-			replace(unsetSettings.Get(line.option), state.Set{Service: s.Name, Option: line.option, Value: line.value(s, m, l)})
+			implied := state.Set{Service: s.Name, Option: line.option, Value: line.value(s, m, l)}
+			replace(unsetSettings.Get(line.option), implied)
 		}
 		replace(state.Int(editionTracking), state.Set{Service: s.Name, Option: state.OptTracking, Value: state.Int(0)})
 		if seed.Service(s.Name) != nil { // in other services, a command may have chosen these values

@@ -124,7 +124,8 @@ func (p *Plan) addImplied(from Planner) Errors {
 		p.Implied = followDefaults(from.View, p.View, p.Mentioned, p.Mentioned, &p.Local)
 	} else {
 		files := cmp.Or(from.Local.Mentioned, &Mentioned{})
-		p.Implied = withinLevel(followDefaults(from.View, p.View, files, p.Mentioned.over(files), &p.Local), from.View.Level())
+		ops := followDefaults(from.View, p.View, files, p.Mentioned.over(files), &p.Local)
+		p.Implied = withinLevel(ops, from.View.Level())
 	}
 	drain := impliedDrainTimeout(&p.Local)
 	follows := p.Mentioned.resets(drain) || (isStart && !p.Mentioned.states(drain))

@@ -94,7 +94,8 @@ func SurviveDropInAdvice(l *Local) string { return DropInAdvice(l, "survive.conf
 // staysOnNode reports whether a listener has none of the virtual addresses.
 func staysOnNode(listen state.Listen, l *Local) bool {
 	a := listen.Addr.Addr()
-	return listen.Path() != "" || (a.IsValid() && !listen.Bare() && !a.IsUnspecified() && !slices.Contains(l.Virtual(), a))
+	isSpecific := a.IsValid() && !listen.Bare() && !a.IsUnspecified()
+	return listen.Path() != "" || (isSpecific && !slices.Contains(l.Virtual(), a))
 }
 
 // resetsClients reports whether `survive` lets the next holder reset the connections of s that do not survive.

@@ -160,7 +160,8 @@ func (c *checks) tls(s *state.Service) {
 		c.findings = append(c.findings, c.fault(c.positions[position{s.Name, "ssl_client_certificate", 0}], inService(s.Name, what)))
 	}
 	if _, err := ciphers.Parse(t.Ciphers); err != nil {
-		c.findings = append(c.findings, c.fault(c.positions[position{s.Name, "ssl_ciphers", 0}], inService(s.Name, "ssl_ciphers: "+err.Error())))
+		at := c.positions[position{s.Name, "ssl_ciphers", 0}]
+		c.findings = append(c.findings, c.fault(at, inService(s.Name, "ssl_ciphers: "+err.Error())))
 	}
 	for protocol := range strings.SplitSeq(s.ALPN, ",") {
 		if s.HTTP.Heads && !slices.Contains([]string{"", "h2", "http/1.1", "http/1.0"}, protocol) {

@@ -54,7 +54,8 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 			return err
 		}
 	}
-	c := state.Command{Time: d.clock.At(time.Now()), By: d.Author(by), Ops: append(slices.Clip(ops), state.Timestamp{Wall: state.At(time.Now())})}
+	stamp := state.Timestamp{Wall: state.At(time.Now())}
+	c := state.Command{Time: d.clock.At(time.Now()), By: d.Author(by), Ops: append(slices.Clip(ops), stamp)}
 	if err := d.checkOnAllNodes(ctx, c); err != nil {
 		return err
 	}

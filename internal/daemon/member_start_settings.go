@@ -95,7 +95,8 @@ func (m *member) seedCluster(ctx context.Context) error {
 		raise[0] = state.SetLevel{Level: max(state.BaseLevel, m.foundersLevel(ctx))}
 	}
 	var err error
-	if into.View, err = into.View.Preview(state.Command{Ops: raise}); err != nil {
+	into.View, err = into.View.Preview(state.Command{Ops: raise})
+	if err != nil {
 		return err
 	}
 	c, err := m.file.startCommand(into, m.filePlan())

@@ -4,6 +4,7 @@ package process
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -13,8 +14,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"golang.org/x/net/http2"
 
 	"pen/test/rig"
 )
@@ -118,7 +117,12 @@ func (c *siteClient) post(conn net.Conn) (*http.Response, error) {
 	}
 	request.Header.Set("X-Forwarded-For", "nonsense")
 	if c.http2 {
-		h2, err := new(http2.Transport).NewClientConn(conn)
+		transport := http.Transport{
+			Protocols:   new(http.Protocols),
+			DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil },
+		}
+		transport.Protocols.SetUnencryptedHTTP2(true) // conn does the encryption
+		h2, err := transport.NewClientConn(request.Context(), "http", "a.test:443")
 		if err != nil {
 			return nil, err
 		}

@@ -111,7 +111,8 @@ func (m *machine) writeFile() {
 	add(s.is("acme"), "service tls; listen 443; acme shop.test; server 0 address %s port 80", streamServer.Addr())
 	add(s.is("tls"), "service tls; listen 443; ssl_certificate shop.pem; server 0 address %s port 80", streamServer.Addr())
 	add(s.is("survive"), "service stream; protocol udp; listen 90; survive; idle_timeout 100000; source %s; server 0 address %s port 90", virtual[0], streamServer.Addr())
-	add(s.is("local"), "service local; listen %s; serve_standby; resolve 8; health http /; health_interval 2", localService)
+	add(s.is("local"), "service local; listen %s; resolve 8; health http /; health_interval 2", localService)
+	add(s.is("local") && !s.is("anycast"), "serve_standby") // with anycast, no node stands by
 	add(s.is("local"), "server 0 address db0.test. port 80; server 1 address db1.test. port 80")
 	add(s.is("local"), "service site; listen 82; http; server 0 address %s port 80", streamServer.Addr())
 	add(s.is("udp") && !s.is("survive"), "service stream; protocol udp; listen 90; idle_timeout 100000; server 0 address %s port 90", streamServer.Addr())

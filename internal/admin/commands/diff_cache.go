@@ -52,7 +52,8 @@ func (h *Handler) differsFromFile() bool {
 // reload reports it.
 func (h *Handler) compareFile() (differs, unapplied bool) {
 	anywhere := netip.MustParseAddr("192.0.2.0")
-	seed, err := h.FileSettings(context.Background(), func(context.Context, string) ([]netip.Addr, error) { return []netip.Addr{anywhere}, nil })
+	resolve := func(context.Context, string) ([]netip.Addr, error) { return []netip.Addr{anywhere}, nil }
+	seed, err := h.FileSettings(context.Background(), resolve)
 	if err != nil {
 		return false, false
 	}

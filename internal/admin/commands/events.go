@@ -78,7 +78,8 @@ func (h *Handler) Events(ctx context.Context) (all []facts.Event, silent []strin
 func (m memberNode) nodeEvents(ctx context.Context) (all []facts.Event, silent []string) {
 	s := m.clusterStatus()
 	theirs, silent := m.eventsOfOthers(ctx, s)
-	return slices.Concat(s.moveEvents(), m.nodeWatch.others.list(), m.ownEvents(s.name(s.Self.String())), theirs), silent
+	own := m.ownEvents(s.name(s.Self.String()))
+	return slices.Concat(s.moveEvents(), m.nodeWatch.others.list(), own, theirs), silent
 }
 
 // Limits for showing a change with many operations. `cluster log` has all of it.

@@ -183,7 +183,8 @@ func (e *episode) logEnd(log *slog.Logger) {
 		return
 	}
 	lasted := e.absentSince.Sub(e.began).Round(time.Second)
-	e.loggedIn.events.add(e.event(e.absentSince, fmt.Sprintf("ended after %s: %s", facts.Span(int64(lasted/time.Second)), e.Text)))
+	text := fmt.Sprintf("ended after %s: %s", facts.Span(int64(lasted/time.Second)), e.Text)
+	e.loggedIn.events.add(e.event(e.absentSince, text))
 	// It is a warning so that whoever sees the beginning in a filtered log also sees the end.
 	log.Warn("a problem has ended", "service", e.Service, "kind", e.Kind, "text", e.Text, "lasted", lasted)
 }

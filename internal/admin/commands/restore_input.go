@@ -3,6 +3,7 @@ package commands
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -33,7 +34,7 @@ func loadBackupFile(path string) ([]byte, error) {
 func loadBackup(r io.Reader, size int) ([]byte, error) {
 	in := bufio.NewReaderSize(io.LimitReader(r, backupMax), headMax)
 	head, err := in.Peek(headMax)
-	if err != nil && err != io.EOF {
+	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	if !bytes.HasPrefix(head, []byte(backupMagic)) {

@@ -58,7 +58,8 @@ func checkPair(l *config.Local, v *state.View, n network) error {
 	if !l.Fallback() {
 		return nil
 	}
-	inner := cmp.Or(n.linkTo(l.Peers[0].Addr.Addr()), n.linkTo(l.Peers[len(l.Peers)-1].Addr.Addr()))
+	first, last := l.Peers[0].Addr.Addr(), l.Peers[len(l.Peers)-1].Addr.Addr()
+	inner := cmp.Or(n.linkTo(first), n.linkTo(last))
 	if inner == "" || releasesWithout(l.Tracking, inner) || losesGatewayWith(inner, n.gatewayLinks) {
 		return nil
 	}
