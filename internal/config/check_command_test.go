@@ -14,6 +14,8 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 		mutual   = site + "ssl_certificate a.pem; ssl_key a.key; ssl_ca_file ca.pem; ssl_client_certificate require; "
 		office   = "acl o permit 10.0.0.0/8; " + site + "client_acl o; "
 		routed   = site + "http; route a.test b; service b; server a 10.0.0.2:80; "
+		named    = routed + "service a; ssl_certificate a.pem; service b; "
+		staff    = named + "ssl_ca_file ca.pem; ssl_client_certificate require; "
 		bypassed = routed + "service closed; respond 403; service a; route b.test b; route */admin closed"
 		faulty   = "client_acl office; acl office permit 10.0.0.0/8; " + site + "ssl_servers_ca_file ca.pem; health tcp; health_fall 9; "
 	)
@@ -27,6 +29,13 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 		{site + "ssl_certificate a.pem; ssl_key a.key", "service a no ssl_certificate", "warning: after this command, service a: ssl_key"},
 		{mutual, "service a no ssl_certificate", "error: after this command, service a: ssl_ca_file has no effect without ssl_certificate"},
 		{mutual, "no service a", ""},
+		{named, "service b ssl_client_certificate require", "error: service a: route a.test: ssl_client_certificate of service b needs the clients' CAs"},
+		{named, "service b ssl_ca_file ca.pem", "warning: service b: ssl_ca_file has no effect without `ssl_client_certificate require`"},
+		{named + "ssl_ca_file ca.pem", "service b ssl_client_certificate require", ""},
+		{staff, "service b ssl_client_certificate off", "warning: after this command, service b: ssl_ca_file has no effect"},
+		{staff, "service b no ssl_ca_file", "error: service a: route a.test: ssl_client_certificate of service b needs"},
+		{staff, "service a route */b b", "error: service a: route */b: the handshake cannot know"},
+		{staff, "service a no ssl_certificate", "error: service a: route a.test: service b requires a client certificate"},
 		{"listen 80; server a 10.0.0.1:80; client_acl 1", "service b", "warning: access list 1 is empty"},
 
 		// A service is protected before it gets clients, and gets none while a protection is idle.

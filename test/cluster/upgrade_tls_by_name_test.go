@@ -62,6 +62,9 @@ func TestTLSByNameWaitsForTheLastRelease(t *testing.T) {
 			s.answersAdmin(t, "certificate required")
 			s.restart(t)
 			s.well(t)
+
+			site.more = front + targets + demand // a file with which the last release gets as far as the state
+			site.write(s)
 			s.refusesTheLastRelease(t)
 		})
 	}
