@@ -1,7 +1,7 @@
 // Package route finds the service for the name and the path that a client asks for. Apart from names
 // with a wildcard inside a label or after the first label, the cost of a look-up does not grow with the
-// number of names. A look-up usually does not allocate if the path is in lower case and all servers
-// read it alike.
+// number of names. Among the paths of a name, it grows only with the number of different lengths. A
+// look-up usually does not allocate if the path is in lower case and all servers read it alike.
 package route
 
 import (
@@ -27,9 +27,6 @@ type Table struct {
 	hasPaths     bool
 	hasWildNames bool // a name other than "*" contains a wildcard
 }
-
-// paths are the routes of one name, in order of precedence.
-type paths []pathRoute
 
 type pathRoute struct {
 	state.Path
@@ -63,8 +60,8 @@ func (m Match) String() string {
 
 // New makes routes ready for use.
 func New(routes state.Routes) *Table {
-	t := &Table{exact: map[string]paths{}, wildcard: map[string]paths{}, hasUnopened: routes.HasUnopened()}
-	partial := map[string]paths{}
+	t := &Table{hasUnopened: routes.HasUnopened()}
+	exact, wildcard, partial := routesByName{}, routesByName{}, routesByName{}
 	for pattern, to := range routes {
 		if pattern == state.NonTLS {
 			t.nonTLS = to.To
@@ -74,26 +71,21 @@ func New(routes state.Routes) *Table {
 		t.hasPaths = t.hasPaths || name != pattern
 		t.hasWildNames = t.hasWildNames || (name != "*" && strings.Contains(name, "*"))
 		r := pathRoute{path, Match{Service: to.To, Passthrough: to.Passthrough}, name}
-		names := t.exact
+		names := exact
 		if state.IsPartialName(name) {
 			names = partial
 		} else if rest, ok := strings.CutPrefix(name, "*"); ok {
-			name, names = rest, t.wildcard
+			name, names = rest, wildcard
 		}
 		if to.Strip {
 			r.Rewrite = Rewrite{len(r.Stripped()), to.Prefix}
 		}
 		names[name] = append(names[name], r)
 	}
-	for _, names := range []map[string]paths{t.exact, t.wildcard, partial} {
-		for _, all := range names {
-			slices.SortFunc(all, func(a, b pathRoute) int {
-				return cmp.Or(a.Compare(b.Path), cmp.Compare(a.Path.String(), b.Path.String())) // two routes with nocase can tie
-			})
-		}
-	}
-	t.partial = slices.SortedFunc(maps.Values(partial), func(a, b paths) int {
-		return state.CompareNames(a[0].name, b[0].name)
+	t.exact = exact.indexed()
+	t.wildcard = wildcard.indexed()
+	t.partial = slices.SortedFunc(maps.Values(partial.indexed()), func(a, b paths) int {
+		return state.CompareNames(a.name(), b.name())
 	})
 	return t
 }
@@ -190,7 +182,7 @@ func (t *Table) best(host, urlPath []byte, wider *pathRoute) *pathRoute {
 	}
 	text := string(host)
 	for _, all := range t.partial {
-		if name := all[0].name; state.NameMatches(name, text) && state.CompareNames(name, domain) < 0 {
+		if name := all.name(); state.NameMatches(name, text) && state.CompareNames(name, domain) < 0 {
 			if better := all.best(urlPath, wider); better != nil {
 				return better
 			}
@@ -210,15 +202,6 @@ func (t *Table) bestOfDomains(host, urlPath []byte, wider *pathRoute) (_ *pathRo
 		}
 	}
 	return t.wildcard[""].best(urlPath, wider), "*"
-}
-
-func (all paths) best(urlPath []byte, wider *pathRoute) *pathRoute {
-	for i := range all {
-		if r := &all[i]; r.Matches(urlPath) || (wider != nil && r.takesFrom(wider, urlPath)) {
-			return r
-		}
-	}
-	return nil
 }
 
 // takesFrom reports whether r would match urlPath if the prefix that wider strips were in another
@@ -241,11 +224,5 @@ func canonicalHost(out, host []byte) []byte {
 	if host = bytes.TrimSuffix(host, []byte(".")); len(host) > state.MaxHostName {
 		return out
 	}
-	for _, c := range host {
-		if 'A' <= c && c <= 'Z' {
-			c += 'a' - 'A'
-		}
-		out = append(out, c)
-	}
-	return out
+	return appendLower(out, host)
 }
