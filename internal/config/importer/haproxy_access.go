@@ -15,35 +15,95 @@ import (
 
 // addressClasses divides the clients of a frontend into classes that no rule tells apart.
 type addressClasses struct {
-	networks []netip.Prefix       // all networks that rules name, the widest first
-	classOf  map[netip.Prefix]int // class of a network's addresses outside its narrower networks
 	examples []netip.Prefix       // one network per class; the first is for clients that no rule names
+	matching [][]*test            // by class: the tests of the source that hold
+	borders  []classBorder        // the narrowest first
+	lists    map[clients][]string // the results of entries
+}
+
+// classBorder is a network whose addresses, outside its narrower networks, are of another class than
+// those around it.
+type classBorder struct {
+	network         netip.Prefix
+	inside, outside int
 }
 
 var everybody = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
 
 func classifyAddresses(tests []*test) addressClasses {
 	tests = slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return t.sample != ofSource })
-	a := addressClasses{networks: slices.Clone(everybody), classOf: map[netip.Prefix]int{}}
-	for _, t := range tests {
-		a.networks = slices.AppendSeq(a.networks, maps.Keys(t.networks))
-	}
-	slices.SortFunc(a.networks, func(a, b netip.Prefix) int {
-		return cmp.Or(a.Bits()-b.Bits(), a.Addr().Compare(b.Addr()))
-	})
-	a.networks = slices.Compact(a.networks)
-	classes := map[string]int{}
-	for _, n := range a.networks {
-		var results []byte
-		for _, t := range tests {
-			results = append(results, byte(truthOf(longestMatch(t.networks, n.Addr(), n.Bits()))))
+	namedBy := map[netip.Prefix][]int{everybody[0]: nil, everybody[1]: nil} // indexes of tests
+	for i, t := range tests {
+		for n := range t.networks {
+			namedBy[n] = append(namedBy[n], i)
 		}
-		if _, known := classes[string(results)]; !known {
-			classes[string(results)], a.examples = len(a.examples), append(a.examples, n)
-		}
-		a.classOf[n] = classes[string(results)]
 	}
+	a := addressClasses{lists: map[clients][]string{}}
+	classOf, classes := map[netip.Prefix]int{}, map[string]int{}
+	var holding [][]int // by class: indexes of tests
+	for _, n := range slices.SortedFunc(maps.Keys(namedBy), widestFirst) {
+		outside := longestMatch(classOf, n.Addr(), n.Bits()-1)
+		indexes := slices.Clone(namedBy[n])
+		if n.Bits() > 0 {
+			indexes = append(indexes, holding[outside]...)
+		}
+		slices.Sort(indexes)
+		indexes = slices.Compact(indexes)
+		key := fmt.Sprint(indexes)
+		if _, known := classes[key]; !known {
+			classes[key] = len(a.examples)
+			holding = append(holding, indexes)
+			a.addClass(n, tests, indexes)
+		}
+		classOf[n] = classes[key]
+		if classOf[n] != outside {
+			a.borders = append(a.borders, classBorder{n, classOf[n], outside})
+		}
+	}
+	slices.SortStableFunc(a.borders, func(a, b classBorder) int { return b.network.Bits() - a.network.Bits() })
 	return a
+}
+
+func widestFirst(a, b netip.Prefix) int { return cmp.Or(a.Bits()-b.Bits(), a.Addr().Compare(b.Addr())) }
+
+// addClass adds the class of example, for which the tests with those indexes hold.
+func (a *addressClasses) addClass(example netip.Prefix, tests []*test, indexes []int) {
+	var matching []*test
+	for _, i := range indexes {
+		matching = append(matching, tests[i])
+	}
+	a.examples = append(a.examples, example)
+	a.matching = append(a.matching, matching)
+}
+
+// rulesByClass returns a function that gives those of the rules that may apply to a class. A block list
+// may have a rule, and so a class, for each address.
+func (a *addressClasses) rulesByClass(rules []*rule) func(class int) []*rule {
+	var forAll []int
+	needing := map[*test][]int{} // the rules that apply only if one of their tests of the source holds
+	for i, r := range rules {
+		if !r.when.needsSource() {
+			forAll = append(forAll, i)
+			continue
+		}
+		for _, t := range r.when.tests {
+			needing[t] = append(needing[t], i)
+		}
+	}
+	return func(class int) (some []*rule) {
+		if len(needing) == 0 {
+			return rules
+		}
+		indexes := slices.Clone(forAll)
+		for _, t := range a.matching[class] {
+			indexes = append(indexes, needing[t]...)
+		}
+		slices.Sort(indexes)
+		for _, i := range slices.Compact(indexes) {
+			some = append(some, rules[i])
+		}
+		return some
+	}
 }
 
 // longestMatch returns the value of the narrowest network that contains addr and whose prefix length is
@@ -78,12 +138,18 @@ func (a *addressClasses) where(permit func(class int) bool) clients {
 
 // entries returns the access list that admits exactly c. In pen's lists the first match decides, and a
 // client without a match gets the opposite of the last entry.
-func (a *addressClasses) entries(c clients) (entries []string) {
-	for _, n := range slices.SortedStableFunc(slices.Values(a.networks), func(a, b netip.Prefix) int {
-		return b.Bits() - a.Bits()
-	}) {
-		permit := c.permit(a.classOf[n])
-		if permit == c.permit(longestMatch(a.classOf, n.Addr(), n.Bits()-1)) {
+// The caller must not change the result.
+func (a *addressClasses) entries(c clients) []string {
+	if a.lists[c] == nil {
+		a.lists[c] = a.newEntries(c)
+	}
+	return a.lists[c]
+}
+
+func (a *addressClasses) newEntries(c clients) (entries []string) {
+	for _, border := range a.borders {
+		n, permit := border.network, c.permit(border.inside)
+		if permit == c.permit(border.outside) {
 			continue
 		}
 		text := n.String()
@@ -106,8 +172,9 @@ var denyAll = []string{"deny all"}
 
 // admitted returns the clients that pass rules which need no name and no path.
 func (f *frontend) admitted(rules []*rule, l *listener) clients {
+	rulesOf := f.rulesByClass(rules)
 	return f.where(func(class int) bool {
-		return decide(rules, request{frontend: f, listener: l, source: f.examples[class]}).by == nil
+		return decide(rulesOf(class), request{frontend: f, listener: l, source: f.examples[class]}).by == nil
 	})
 }
 
@@ -115,8 +182,10 @@ func (f *frontend) admitted(rules []*rule, l *listener) clients {
 // decision. A route leads to one service, which can only admit or refuse each class.
 func (f *frontend) decideForAll(rules []*rule, q request) decision {
 	var all []decision
-	for _, q.source = range f.examples {
-		all = append(all, decide(rules, q))
+	rulesOf := f.rulesByClass(rules)
+	for class, example := range f.examples {
+		q.source = example
+		all = append(all, decide(rulesOf(class), q))
 	}
 	main := all[max(slices.IndexFunc(all, func(d decision) bool { return !d.isRefusal() }), 0)]
 	for _, d := range all {
