@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -16,11 +17,15 @@ func (c *checks) skippedRoutes(s *state.Service) {
 	if s.Listen.Text == "" || len(s.Routes) == 0 {
 		return
 	}
+	byTarget := map[string][]parsedRoute{}
+	for _, r := range c.parsedRoutes(s) {
+		byTarget[r.To] = append(byTarget[r.To], r)
+	}
 	for _, to := range c.View.Reachable(s) {
 		if !hasOwnRoutes(to, s) {
 			continue
 		}
-		if skip := c.worstSkip(s, c.parsedRoutes(s), to); skip != nil {
+		if skip := c.worstSkip(s, byTarget[to.Name], to); skip != nil {
 			c.reportf(skip.guards, position{s.Name, "route " + skip.by.pattern, 0},
 				"route %s skips route %s of service %s, since a client takes only one: add `route %s %v` here, or the same with service %[3]s if that is intended",
 				skip.by.pattern, skip.skipped.pattern, to.Name, skip.lacking, skip.skipped.Route)
@@ -47,16 +52,52 @@ func (c *checks) parsedRoutes(s *state.Service) []parsedRoute {
 	return c.routesOf[s.Name]
 }
 
-// worstSkip returns a route of `to` that one of ours, the routes of s, skips; nil if there is none. Two routes
-// that both services have, as from `defaults`, are not compared: both choose between them alike.
-func (c *checks) worstSkip(s *state.Service, ours []parsedRoute, to *state.Service) (worst *skippedRoute) {
-	leaving := slices.DeleteFunc(slices.Clone(c.parsedRoutes(to)), func(r parsedRoute) bool { return r.To == to.Name && !r.Strip })
-	unshared := slices.DeleteFunc(slices.Clone(leaving), func(r parsedRoute) bool { return s.Routes[r.pattern] == r.Route })
-	for _, by := range ours {
-		if by.To != to.Name {
-			continue
+// leavingRoutes are the routes by which a service sends its clients on, or rewrites their paths.
+type leavingRoutes struct {
+	all      []parsedRoute
+	uncommon []parsedRoute // those that some listener with routes lacks
+}
+
+// leavingRoutesOf returns the leaving routes of a service, which it selects only once.
+func (c *checks) leavingRoutesOf(to *state.Service) leavingRoutes {
+	if c.leaving == nil {
+		c.leaving = findLeavingRoutes(c.View, c.parsedRoutes)
+	}
+	return c.leaving[to.Name]
+}
+
+func findLeavingRoutes(v *state.View, routesOf func(*state.Service) []parsedRoute) map[string]leavingRoutes {
+	routers := slices.DeleteFunc(slices.Clone(v.Services), func(s *state.Service) bool {
+		return s.Listen.Text == "" || len(s.Routes) == 0
+	})
+	common := maps.Clone(routers[0].Routes)
+	for _, s := range routers {
+		maps.DeleteFunc(common, func(pattern string, r state.Route) bool { return s.Routes[pattern] != r })
+	}
+	byService := map[string]leavingRoutes{}
+	for _, s := range routers {
+		var leaving leavingRoutes
+		for _, r := range routesOf(s) {
+			if r.To == s.Name && !r.Strip {
+				continue
+			}
+			leaving.all = append(leaving.all, r)
+			if _, isCommon := common[r.pattern]; !isCommon {
+				leaving.uncommon = append(leaving.uncommon, r)
+			}
 		}
-		theirs := leaving
+		byService[s.Name] = leaving
+	}
+	return byService
+}
+
+// worstSkip returns a route of `to` that one of ours, the routes from s to it, skips; nil if there is none.
+// Two routes that both services have, as from `defaults`, are not compared: both choose between them alike.
+func (c *checks) worstSkip(s *state.Service, ours []parsedRoute, to *state.Service) (worst *skippedRoute) {
+	leaving := c.leavingRoutesOf(to)
+	unshared := slices.DeleteFunc(slices.Clone(leaving.uncommon), func(r parsedRoute) bool { return s.Routes[r.pattern] == r.Route })
+	for _, by := range ours {
+		theirs := leaving.all
 		if !by.Strip && to.Routes[by.pattern] == by.Route {
 			theirs = unshared
 		}

@@ -50,13 +50,22 @@ func (p *planDraft) assignSlot(service, name string) (int, error) {
 	d := p.numbering(service)
 	slot := d.before.Numbers.Slot(d.seed.FindServer(name))
 	if there := d.before.Server(slot); slot == state.None || (there != nil && *there != (state.Server{})) {
-		slot = d.used.Take()
+		slot = d.takeNumber()
 	}
 	if slot >= state.MaxServers {
 		return 0, rejectedWith("", fmt.Errorf("server %s: all %d numbers of the service are in use", name, state.MaxServers))
 	}
 	d.assigned.Servers[slot] = true
 	return slot, nil
+}
+
+// takeNumber reserves the lowest unused server number.
+func (d *serviceDraft) takeNumber() int {
+	for d.used[d.unused] {
+		d.unused++
+	}
+	d.used.Add(d.unused, d.unused)
+	return d.unused
 }
 
 // assignRange returns the server slots for a discovery: its present range, or else the range that the
