@@ -3,6 +3,7 @@ package preflight
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"pen/internal/config"
 	"pen/internal/host/program"
@@ -11,10 +12,31 @@ import (
 	"pen/state"
 )
 
+// tlsFiles are all of a service that its TLS files depend on.
+type tlsFiles struct {
+	settings state.TLS
+	stored   *state.Files
+}
+
+// onceForTLSFiles returns check's result for a service that has only the TLS files of s. It keeps the
+// results in *known.
+func onceForTLSFiles[T any](known *map[tlsFiles]T, s *state.Service, check func(*state.Service) T) T {
+	if *known == nil {
+		*known = map[tlsFiles]T{}
+	}
+	key := tlsFiles{s.TLS, s.Files}
+	if _, ok := (*known)[key]; !ok {
+		(*known)[key] = check(&state.Service{Name: s.Name, Files: s.Files, Settings: state.Settings{TLS: s.TLS}})
+	}
+	return (*known)[key]
+}
+
 // inspectFiles returns the problems with a service's certificates and other files. A running process
 // ignores files that it has loaded before, and that have only become unreadable.
 func inspectFiles(c *subject, s *state.Service) (all []config.Problem) {
-	for _, f := range proxy.InspectFiles(s) {
+	plain := *s
+	plain.TLS = state.TLS{}
+	for _, f := range slices.Concat(onceForTLSFiles(&c.tlsFaults, s, proxy.InspectFiles), proxy.InspectFiles(&plain)) {
 		if c.running == nil || !c.running.NotReadable(f.Err) || !c.running.keeps(s, f.Option) {
 			all = append(all, config.Problem{Keyword: f.Option.String(), Err: f.Err, Warning: f.Warning})
 		}
@@ -42,7 +64,7 @@ func (p *Process) keeps(s *state.Service, o state.Option) bool {
 // files do not stop a start. In a cluster even a TLS problem is only a warning: the node is impaired,
 // but votes and can serve the other services.
 func tlsProblems(c *subject, s *state.Service) []config.Problem {
-	err := proxy.CheckTLS(s)
+	err := onceForTLSFiles(&c.tlsErrors, s, proxy.CheckTLS)
 	if err == nil {
 		return nil
 	}

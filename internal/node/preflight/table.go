@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"pen/internal/config"
+	"pen/proxy"
 	"pen/state"
 	"pen/vip"
 )
@@ -81,6 +82,10 @@ type subject struct {
 	view    *state.View
 	witness bool
 	running *Process // nil: --check or a start
+
+	// Many services may name the same certificates, which are read only once for each check.
+	tlsFaults map[tlsFiles][]proxy.FileFault
+	tlsErrors map[tlsFiles]error
 }
 
 // run runs the checks of one path, whose column on selects.
