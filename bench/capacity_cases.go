@@ -17,6 +17,7 @@ type capacity struct {
 	Streams  int           // requests at once on a connection of HTTP/2
 	Requests int           // in a turn, instead of its Time; each has a new connection
 	Overload bool          // new clients arrive at twice the rate at which pen can serve them
+	NoReuse  bool          // clients do not share server connections
 }
 
 // HasManyClients reports whether the peers need more than their usual limits.
@@ -32,6 +33,14 @@ func capacityCases() []benchmark {
 	}
 	download := load.Shape{TLS: true, Down: load.MaxBody, Workers: 8}
 	browsers := load.Shape{TLS: true, Browser: true, Down: 8000, Life: 20, Sources: 50_000, Workers: few, Volleys: 1, Each: 20}
+	overload := func(name string, noReuse bool) benchmark {
+		return benchmark{
+			Name: name, Shape: https(20), Rounds: 2, Time: 3 * time.Second,
+			capacity: capacity{Share: 20, Requests: 1000, Overload: true, NoReuse: noReuse},
+			// A proxy that serves in order of arrival falls behind by the clients' patience in this time.
+			WarmUp: 4500 * ms,
+		}
+	}
 	all := []benchmark{
 		{Name: "capacity-http", Shape: plain(few)},
 		{Name: "capacity-https", Shape: https(few)},
@@ -45,8 +54,8 @@ func capacityCases() []benchmark {
 		{Name: "capacity-tls-many", Shape: https(many), capacity: capacity{Requests: many}, Rounds: 5},
 
 		{Name: "capacity-site", Shape: browsers, Cluster: true, Site: true, Rounds: 6, Time: time.Second},
-		// A proxy that serves in order of arrival falls behind by the clients' patience within the warm-up.
-		{Name: "capacity-overload", Shape: https(20), capacity: capacity{Share: 20, Requests: 1000, Overload: true}, Rounds: 2, WarmUp: 4500 * ms, Time: 3 * time.Second},
+		overload("capacity-overload", false),
+		overload("capacity-overload-no-reuse", true),
 	}
 	for i := range all {
 		all[i].setCapacityDefaults()

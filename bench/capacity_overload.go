@@ -61,9 +61,8 @@ func (j job) overloadTurn(p limited, offered float64) (t report.Turn, err error)
 	stop()
 	liftErr := p.quota.limit(100)
 	running.Wait()
-	after := clients.Tally()
 	t.Offered = offered
-	t.Failed = after.Failed
-	t.Wait = (after.Waited - before.Waited).Seconds() / float64(max(1, after.Answered-before.Answered))
+	t.Failed = clients.Tally().Failed
+	t.Wait = clients.SlowWait(before).Seconds()
 	return t, errors.Join(beginErr, endErr, liftErr)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 )
@@ -17,9 +18,8 @@ const (
 
 // A Tally is what the clients of an overload have seen so far.
 type Tally struct {
-	Served           int           // new clients
-	Answered, Failed int           // requests of connected clients
-	Waited           time.Duration // for those that were answered, together
+	Served           int // new clients
+	Answered, Failed int // requests of connected clients
 }
 
 // An Overload is a stream of new TLS clients, beside some that were connected before.
@@ -27,8 +27,9 @@ type Overload struct {
 	target   *target
 	regulars []*client
 
-	mu    sync.Mutex // guards tally
+	mu    sync.Mutex // guards the rest
 	tally Tally
+	waits []time.Duration // of the answered requests of connected clients, in the order of the answers
 }
 
 // NewOverload connects the shape's Workers as regular clients. Source addresses are from the /16 at
@@ -50,6 +51,18 @@ func (o *Overload) Tally() Tally {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.tally
+}
+
+// SlowWait returns the 90th percentile of the connected clients' waits for the answers after the tally
+// since; 0 if there were none.
+func (o *Overload) SlowWait(since Tally) time.Duration {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	waits := slices.Sorted(slices.Values(o.waits[since.Answered:]))
+	if len(waits) == 0 {
+		return 0
+	}
+	return waits[len(waits)*9/10]
 }
 
 // Run lets so many new clients a second arrive until ctx ends, whether they are served or not. Each
@@ -89,7 +102,7 @@ func (o *Overload) noteRequest(took time.Duration, err error) {
 		return
 	}
 	o.tally.Answered++
-	o.tally.Waited += took
+	o.waits = append(o.waits, took)
 }
 
 // visit is a new client. That it is not served is no error in an overload.

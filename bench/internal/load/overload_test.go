@@ -38,11 +38,23 @@ func TestOverloadCountsOnlyRightAnswers(t *testing.T) {
 		running.Wait()
 
 		got := o.Tally()
-		if status == http.StatusOK && (got.Failed != 0 || got.Answered == 0 || got.Waited == 0) {
+		if status == http.StatusOK && (got.Failed != 0 || got.Answered == 0 || o.SlowWait(Tally{}) == 0) {
 			t.Errorf("got %+v, want answers with their waits, and no failure", got)
 		}
 		if want := (Tally{Failed: 2}); status != http.StatusOK && got != want {
 			t.Errorf("status %d: got %+v, want %+v", status, got, want)
 		}
+	}
+}
+
+func TestSlowWaitLeavesOutTheWarmUp(t *testing.T) {
+	var o Overload
+	o.noteRequest(time.Hour, nil)
+	warm := o.Tally()
+	for i := range 20 {
+		o.noteRequest(time.Duration(20-i), nil)
+	}
+	if got, none := o.SlowWait(warm), o.SlowWait(o.Tally()); got != 19 || none != 0 {
+		t.Errorf("got %d, and %d without answers; want 19 and 0", got, none)
 	}
 }

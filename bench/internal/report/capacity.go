@@ -33,7 +33,7 @@ type Turn struct {
 	Moves            int  // of a cluster's address
 
 	Offered float64 // in an overload: new clients a second
-	Wait    float64 // and the mean seconds that a connected client waited for an answer
+	Wait    float64 // and the 90th percentile of the seconds that connected clients waited for an answer
 }
 
 // Flaw says why the turn does not show the proxy's capacity. It is empty if the turn does.
