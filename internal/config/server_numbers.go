@@ -11,20 +11,26 @@ import (
 // A `server` line with a new name, and a `discover` line without slots, get numbers that nothing else
 // uses. A file is planned for an empty state, so a reload then corrects them with state.KeepNumbers.
 
-// writtenNumbers returns the server numbers that the statements give explicitly for a service.
-func writtenNumbers(statements []Statement, service string) state.UsedNumbers {
-	used := state.UsedNumbers{}
+// writtenNumbers returns the server numbers that the statements give explicitly, by service.
+func writtenNumbers(statements []Statement) map[string]state.UsedNumbers {
+	all := map[string]state.UsedNumbers{}
+	add := func(service string, first, last int) {
+		if all[service] == nil {
+			all[service] = state.UsedNumbers{}
+		}
+		all[service].Add(first, last)
+	}
 	for i := range statements {
 		switch s := &statements[i]; {
-		case s.Service != service || len(s.Args) == 0:
+		case len(s.Args) == 0:
 		case s.Keyword.Name == "server" && !isName(s.Args[0].Text):
-			used[s.Args[0].Int] = true
+			add(s.Service, s.Args[0].Int, s.Args[0].Int)
 		case s.Keyword.Name == "discover" && s.hasKey("slots"):
 			d, _ := s.discovery() // it was checked
-			used.Add(d.First, d.Last)
+			add(s.Service, d.First, d.Last)
 		}
 	}
-	return used
+	return all
 }
 
 // numbering returns a service's draft, prepared for assigning server numbers. The numbers in the file
@@ -33,12 +39,16 @@ func writtenNumbers(statements []Statement, service string) state.UsedNumbers {
 func (p *planDraft) numbering(name string) *serviceDraft {
 	d := p.service(name)
 	if d.used == nil {
-		d.seed = &state.Service{}
-		if seed, err := p.view.SeedSettings(); err == nil { // a reload reports the error
-			d.seed = serviceOr(seed, name)
+		if p.written == nil {
+			p.written = writtenNumbers(p.statements)
+			p.seed, _ = p.view.SeedSettings() // a reload reports the error
 		}
-		d.used = writtenNumbers(p.statements, name)
-		maps.Copy(d.used, state.NumbersOf(d.before, d.seed))
+		d.seed = &state.Service{}
+		if p.seed != nil {
+			d.seed = serviceOr(p.seed, name)
+		}
+		d.used = state.NumbersOf(d.before, d.seed)
+		maps.Copy(d.used, p.written[name])
 		d.assigned.Servers = map[int]bool{}
 	}
 	return d
