@@ -67,3 +67,16 @@ func TestStandingQueueServesTheNewestAndStillTheOldest(t *testing.T) {
 		t.Errorf("got %v, want %v", o.taken, want)
 	}
 }
+
+func TestHandshakesGetAShareOfLongTurnsButNotOfAPause(t *testing.T) {
+	const ms = time.Millisecond
+	var q handshakeQueue
+	var got []time.Duration
+	for _, busy := range []time.Duration{0, 40 * ms, 0, 8 * ms, 12 * ms, 400 * ms, 400 * ms} {
+		got = append(got, q.timeAfter(busy))
+	}
+	want := append(slices.Repeat([]time.Duration{minHandshakeTime}, 4), 2*ms, 3*ms, maxHandshakeTime)
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
