@@ -61,7 +61,7 @@ func echo(c net.Conn) {
 
 // respond answers each request with as many bytes as the last element of its path says.
 func respond(c net.Conn) {
-	const head = "HTTP/1.1 200 OK\r\nServer: app\r\nContent-Type: text/html\r\nX-Powered-By: app\r\nContent-Length: %d\r\n\r\n"
+	const head = "HTTP/1.1 200 OK\r\nServer: app\r\nContent-Type: text/html\r\nX-Powered-By: app\r\nContent-Length: %d\r\n%s\r\n"
 	for r := bufio.NewReader(c); ; {
 		m, err := readMessage(r)
 		if err != nil {
@@ -73,8 +73,15 @@ func respond(c net.Conn) {
 		if err != nil {
 			return
 		}
-		response := net.Buffers{fmt.Appendf(nil, head, size), filler[:size]}
+		closing := ""
+		if m.last { // a proxy that shares no connections passes its client's wish on
+			closing = "Connection: close\r\n"
+		}
+		response := net.Buffers{fmt.Appendf(nil, head, size, closing), filler[:size]}
 		response.WriteTo(c)
+		if m.last {
+			return
+		}
 	}
 }
 
