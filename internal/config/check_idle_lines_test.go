@@ -263,10 +263,10 @@ func TestRoutesOfDefaultsAreNotComparedWithEachOther(t *testing.T) {
 		fmt.Fprintf(&text, "service s%d; listen %d; server a 10.0.0.1:80; ", i, 8000+i)
 	}
 	p := planOf(t, text.String())
-	c := &checks{Plan: p, routesOf: map[string][]parsedRoute{}}
+	c := &checks{Plan: p}
 	from, to := p.View.Service("s9"), p.View.Service("s0")
 	var skip *skippedRoute
-	allocations := testing.AllocsPerRun(1, func() { skip = c.worstSkip(from, c.parsedRoutes(from), to) })
+	allocations := testing.AllocsPerRun(1, func() { skip = c.worstSkip(from, c.routesTo(from, to), to) })
 	if skip != nil || allocations > 100 {
 		t.Errorf("got %v after %.0f allocations, want no skip and no work for each route", skip, allocations)
 	}

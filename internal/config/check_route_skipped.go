@@ -17,15 +17,11 @@ func (c *checks) skippedRoutes(s *state.Service) {
 	if s.Listen.Text == "" || len(s.Routes) == 0 {
 		return
 	}
-	byTarget := map[string][]parsedRoute{}
-	for _, r := range c.parsedRoutes(s) {
-		byTarget[r.To] = append(byTarget[r.To], r)
-	}
 	for _, to := range c.View.Reachable(s) {
 		if !hasOwnRoutes(to, s) {
 			continue
 		}
-		if skip := c.worstSkip(s, byTarget[to.Name], to); skip != nil {
+		if skip := c.worstSkip(s, c.routesTo(s, to), to); skip != nil {
 			c.reportf(skip.guards, position{s.Name, "route " + skip.by.pattern, 0},
 				"route %s skips route %s of service %s, since a client takes only one: add `route %s %v` here, or the same with service %[3]s if that is intended",
 				skip.by.pattern, skip.skipped.pattern, to.Name, skip.lacking, skip.skipped.Route)
@@ -44,12 +40,31 @@ type skippedRoute struct {
 	guards      bool
 }
 
-// parsedRoutes returns the routes of s, which it parses only once.
-func (c *checks) parsedRoutes(s *state.Service) []parsedRoute {
-	if _, known := c.routesOf[s.Name]; !known {
-		c.routesOf[s.Name] = parseRoutes(s)
+// serviceRoutes are the routes of a service, in the order of their patterns.
+type serviceRoutes struct {
+	all      []parsedRoute
+	byTarget map[string][]parsedRoute
+}
+
+// routesOfService returns the routes of s, which it parses only once. The caller must not change them.
+func (c *checks) routesOfService(s *state.Service) *serviceRoutes {
+	if c.routesOf == nil {
+		c.routesOf = map[string]*serviceRoutes{}
+	}
+	if c.routesOf[s.Name] == nil {
+		routes := &serviceRoutes{all: parseRoutes(s), byTarget: map[string][]parsedRoute{}}
+		for _, r := range routes.all {
+			routes.byTarget[r.To] = append(routes.byTarget[r.To], r)
+		}
+		c.routesOf[s.Name] = routes
 	}
 	return c.routesOf[s.Name]
+}
+
+func (c *checks) parsedRoutes(s *state.Service) []parsedRoute { return c.routesOfService(s).all }
+
+func (c *checks) routesTo(from, to *state.Service) []parsedRoute {
+	return c.routesOfService(from).byTarget[to.Name]
 }
 
 // leavingRoutes are the routes by which a service sends its clients on, or rewrites their paths.

@@ -33,7 +33,8 @@ func (c *checks) rivalOf(s *state.Service, r state.Restriction) (owner *state.Se
 			if !other.HasCredentials() || other.Kind == r.Kind || isReportedThere || other.When.Excludes(r.When) {
 				continue
 			}
-			if slices.ContainsFunc(waysTo(from, s), func(way parsedRoute) bool { return way.bringsBoth(r, other, from) }) {
+			bringsBoth := func(way parsedRoute) bool { return way.bringsBoth(r, other, c.parsedRoutes(from)) }
+			if slices.ContainsFunc(c.waysTo(from, s), bringsBoth) {
 				return from, other
 			}
 		}
@@ -43,21 +44,21 @@ func (c *checks) rivalOf(s *state.Service, r state.Restriction) (owner *state.Se
 
 // waysTo returns the routes by which from sends requests to the service to. A `divert` line, and the service
 // itself, count as a route for all paths.
-func waysTo(from, to *state.Service) []parsedRoute {
+func (c *checks) waysTo(from, to *state.Service) []parsedRoute {
 	if from == to || slices.ContainsFunc(from.Diverts, func(d state.Divert) bool { return d.To == to.Name }) {
 		return []parsedRoute{{}}
 	}
-	return slices.DeleteFunc(parseRoutes(from), func(r parsedRoute) bool { return r.To != to.Name })
+	return c.routesTo(from, to)
 }
 
-// bringsBoth reports whether some request of r, a route of from, is covered by both lines. It leaves out the
-// unusual spellings of paths, which more lines cover.
-func (r *parsedRoute) bringsBoth(a, b state.Restriction, from *state.Service) bool {
+// bringsBoth reports whether some request of r, one of the routes, is covered by both lines. It leaves out
+// the unusual spellings of paths, which more lines cover.
+func (r *parsedRoute) bringsBoth(a, b state.Restriction, routes []parsedRoute) bool {
 	for _, ofA := range r.subtreesOf(a) {
 		for _, ofB := range r.subtreesOf(b) {
 			both, overlap := ofA.meet(ofB)
 			routed, isRouted := both.meet(subtreeOf(r.path))
-			if overlap && isRouted && !routed.isExceptedBy(a) && !routed.isExceptedBy(b) && !r.losesAll(routed, from) {
+			if overlap && isRouted && !routed.isExceptedBy(a) && !routed.isExceptedBy(b) && !r.losesAll(routed, routes) {
 				return true
 			}
 		}
@@ -65,9 +66,9 @@ func (r *parsedRoute) bringsBoth(a, b state.Restriction, from *state.Service) bo
 	return false
 }
 
-// losesAll reports whether another route of from, for the same name, takes all of a subtree from r.
-func (r *parsedRoute) losesAll(t subtree, from *state.Service) bool {
-	return r.To != "" && slices.ContainsFunc(parseRoutes(from), func(other parsedRoute) bool {
+// losesAll reports whether another of the routes, for the same name, takes all of a subtree from r.
+func (r *parsedRoute) losesAll(t subtree, routes []parsedRoute) bool {
+	return r.To != "" && slices.ContainsFunc(routes, func(other parsedRoute) bool {
 		return other.name == r.name && other.path.Compare(r.path) < 0 && t.isWithin(other.path)
 	})
 }

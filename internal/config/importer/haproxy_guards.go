@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"pen/state"
 )
 
 // A guard is a `path` or `auth` line for all requests of a service. It stands for a rule that refuses a
@@ -160,7 +162,12 @@ func keyOfGuards(guards []guard) string {
 
 // guard adds the lines of the guards to a service.
 func (f *frontend) guard(s *service, guards []guard) {
-	for _, g := range guards {
+	for i, g := range guards {
+		if i >= state.MaxRestrictions {
+			g.by.report(blocking, fmt.Sprintf("a service has at most %d path and auth lines, so this rule is left out: "+
+				"put the texts for one header into a file, and write `path / deny if header NAME in FILE`", state.MaxRestrictions))
+			continue
+		}
 		text := "path / deny " + g.condition
 		switch {
 		case g.users == "" && g.exempt != "":

@@ -1,9 +1,13 @@
 package importer
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"pen/state"
 )
 
 func TestRefusalsByMethodHeaderOrPasswordBecomeConditions(t *testing.T) {
@@ -56,5 +60,19 @@ func TestRefusalsByMethodHeaderOrPasswordBecomeConditions(t *testing.T) {
 		{"a challenge alone", "http-request auth if METH_PUT", []string{"!path /", closed}},
 	} {
 		c.run(t, "haproxy.cfg", "defaults; mode http; backend a; server s 10.0.0.1:80; frontend f; bind :80; default_backend a; ", "")
+	}
+}
+
+func TestRulesBeyondTheLimitOfLinesAreUnresolved(t *testing.T) {
+	for _, rules := range []int{state.MaxRestrictions, state.MaxRestrictions + 30} {
+		text := "listen web\n mode http\n bind :80\n server a 10.0.0.1:80\n"
+		for i := range rules {
+			text += fmt.Sprintf(" http-request deny if { hdr_sub(user-agent) -i bot%dx }\n", i)
+		}
+		file, notes, _ := translated(t, parseSource(t, "haproxy.cfg", text))
+		lines, exceeds := strings.Count(file, "\npath / deny if header"), rules > state.MaxRestrictions
+		if lines != state.MaxRestrictions || strings.Contains(file, "UNRESOLVED") != exceeds || strings.Contains(notes, "NAME in FILE") != exceeds {
+			t.Errorf("%d rules: got %d lines, and the notes %s", rules, lines, notes)
+		}
 	}
 }

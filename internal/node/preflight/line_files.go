@@ -16,7 +16,7 @@ func lineFileProblems(c *subject, s *state.Service) (all []config.Problem) {
 		if r.File() == "" || readsFileOf(s.Restrictions[:i], r) {
 			continue
 		}
-		switch n, err := proxy.CheckLineFile(s.Files, r); {
+		switch n, err := c.checkLineFile(s, r); {
 		case err == nil && n == 0:
 			all = append(all, config.Problem{Keyword: r.Subject(), Err: emptyFileError(r), Warning: true})
 		case err != nil && (c.running == nil || !c.running.NotReadable(err) || !c.running.hasFileOf(s, r)):
@@ -24,6 +24,27 @@ func lineFileProblems(c *subject, s *state.Service) (all []config.Problem) {
 		}
 	}
 	return all
+}
+
+// lineFile identifies the file of a line, and the purpose for which it is read.
+type lineFile struct {
+	stored *state.Files
+	name   string
+	kind   state.RestrictionKind
+}
+
+type checkedLineFile struct {
+	entries int
+	err     error
+}
+
+// checkLineFile is proxy.CheckLineFile for a line of the service.
+func (s *subject) checkLineFile(service *state.Service, r state.Restriction) (int, error) {
+	checked := s.lineFiles.of(lineFile{service.Files, r.File(), r.Kind}, func() (c checkedLineFile) {
+		c.entries, c.err = proxy.CheckLineFile(service.Files, r)
+		return c
+	})
+	return checked.entries, checked.err
 }
 
 func emptyFileError(r state.Restriction) error {

@@ -18,17 +18,11 @@ type tlsFiles struct {
 	stored   *state.Files
 }
 
-// onceForTLSFiles returns check's result for a service that has only the TLS files of s. It keeps the
-// results in *known.
-func onceForTLSFiles[T any](known *map[tlsFiles]T, s *state.Service, check func(*state.Service) T) T {
-	if *known == nil {
-		*known = map[tlsFiles]T{}
-	}
-	key := tlsFiles{s.TLS, s.Files}
-	if _, ok := (*known)[key]; !ok {
-		(*known)[key] = check(&state.Service{Name: s.Name, Files: s.Files, Settings: state.Settings{TLS: s.TLS}})
-	}
-	return (*known)[key]
+// onceForTLSFiles returns check's result for a service that has only the TLS files of s.
+func onceForTLSFiles[T any](known *results[tlsFiles, T], s *state.Service, check func(*state.Service) T) T {
+	return known.of(tlsFiles{s.TLS, s.Files}, func() T {
+		return check(&state.Service{Name: s.Name, Files: s.Files, Settings: state.Settings{TLS: s.TLS}})
+	})
 }
 
 // inspectFiles returns the problems with a service's certificates and other files. A running process

@@ -83,9 +83,24 @@ type subject struct {
 	witness bool
 	running *Process // nil: --check or a start
 
-	// Many services may name the same certificates, which are read only once for each check.
-	tlsFaults map[tlsFiles][]proxy.FileFault
-	tlsErrors map[tlsFiles]error
+	// Many services may name the same files, which are read only once for each check.
+	tlsFaults results[tlsFiles, []proxy.FileFault]
+	tlsErrors results[tlsFiles, error]
+	lineFiles results[lineFile, checkedLineFile]
+}
+
+// results has the outcome of a check for each of its inputs so far.
+type results[K comparable, V any] map[K]V
+
+// of returns the outcome for key, and calls check if there is none yet.
+func (r *results[K, V]) of(key K, check func() V) V {
+	if *r == nil {
+		*r = results[K, V]{}
+	}
+	if _, known := (*r)[key]; !known {
+		(*r)[key] = check()
+	}
+	return (*r)[key]
 }
 
 // run runs the checks of one path, whose column on selects.
