@@ -383,3 +383,16 @@ func TestAMissingFileOfUsersAdmitsNobodyUntilItAppears(t *testing.T) {
 	os.WriteFile(file, []byte("ann:"+secretHash), 0o600)
 	eventually(t, "status 401", func() bool { return gets(" 401 ") && s.LineFileFaults("") == nil })
 }
+
+func TestAReloadReadsEachFileOfLinesOnce(t *testing.T) {
+	s := newWeb(t, Options{}, startServer(t, loopback, mirror))
+	s.apply(state.SetLevel{Level: state.NewestLevel}, state.AddService{Service: "b"}, state.AddService{Service: "c"})
+	shared, own := s.askPasswords("", ""), s.askPasswords("c", "")
+	s.restrict("b", state.Restriction{Kind: state.RestrictBasic, Value: shared})
+	os.Remove(shared)
+	os.Remove(own)
+	got := fmt.Sprint(s.ReloadFiles())
+	if strings.Count(got, shared) != 1 || strings.Count(got, own) != 1 {
+		t.Errorf("got %s, want one error for each of two files", got)
+	}
+}
