@@ -18,6 +18,13 @@ import (
 
 func TestARevocationEndsAWebSocketTwoUpgradesAgo(t *testing.T) {
 	t.Parallel()
+	t.Run("of the listener", func(t *testing.T) { revokeAfterTwoUpgrades(t, "") })
+	t.Run("of a target", func(t *testing.T) { revokeAfterTwoUpgrades(t, "route a staff\nservice staff\n") })
+}
+
+// revokeAfterTwoUpgrades has route before the lines about client certificates.
+func revokeAfterTwoUpgrades(t *testing.T, route string) {
+	t.Parallel()
 	const switched = "HTTP/1.1 101 \r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n"
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		c, _, _ := http.NewResponseController(w).Hijack()
@@ -30,7 +37,8 @@ func TestARevocationEndsAWebSocketTwoUpgradesAgo(t *testing.T) {
 	for name, text := range map[string]string{"www.pem": rig.Certificate(t), "ca.pem": ca.PEM(), "crl.pem": ca.CRL("", 1)} {
 		rig.WriteFile(t, d.dir, name, text)
 	}
-	site := "listen " + listen + "\nhttp\nssl_certificate www.pem\nssl_client_certificate require\nssl_ca_file ca.pem\nssl_crl_file crl.pem\n" +
+	site := "listen " + listen + "\nhttp\nssl_certificate www.pem\n" + route +
+		"ssl_client_certificate require\nssl_ca_file ca.pem\nssl_crl_file crl.pem\n" +
 		"server web " + server.Listener.Addr().String() + "\n"
 	contains(t, "apply", d.penctl("apply", rig.WriteFile(t, d.dir, "site.conf", site)), "revision 1")
 	exchange := func(c *tls.Conn, sent, want string) {
@@ -42,6 +50,7 @@ func TestARevocationEndsAWebSocketTwoUpgradesAgo(t *testing.T) {
 		}
 	}
 	open := func(client *tls.Config) *tls.Conn {
+		client.ServerName = "a"
 		c, err := tls.Dial("tcp", listen, client)
 		if err != nil {
 			t.Fatal(err)

@@ -175,6 +175,16 @@ func TestPageShowsNoHealthThatItDoesNotKnow(t *testing.T) {
 	page.photograph("stale")
 }
 
+func TestPageShowsTheTLSOfEachName(t *testing.T) {
+	t.Parallel()
+	page, pem := newBrowser(t), rig.WriteFile(t, t.TempDir(), "a.pem", rig.Certificate(t))
+	_, url := servePage(t, "listen {listen}\nhttp\nssl_certificate "+pem+"\nroute a.test admin\nroute v.test vault passthrough\n"+
+		"service admin\nssl_client_certificate require\nssl_ca_file "+pem+"\nserver a {a}\nservice vault\nserver v {b}\n")
+	page.open(url)
+	page.await(`$("services").innerText`, "v.test → vault (passthrough)")
+	page.await(`$("services").innerText.match(/need a certificate/g)?.length`, "1")
+}
+
 func TestSignedInPageFitsItsWindow(t *testing.T) {
 	t.Parallel()
 	page := newBrowser(t)

@@ -113,13 +113,14 @@ func TestAPortWithoutTLSServesNoTargetThatRequiresACertificate(t *testing.T) {
 		secure  = "; service secure; listen 443; acme a.test; route * admin"
 	)
 	for lines, want := range map[string]string{
-		front + admin + require:                      "403 admin",
-		front + admin + request:                      "admin /",
-		front + admin + require + "; redirect https": "301 admin",
-		front + "; redirect https" + admin + request: "301 front",
-		front + require + admin + require:            "admin /",
-		front + require + admin + require + secure:   "403 admin",
-		front + request + admin + request + secure:   "admin /",
+		front + admin + require:                                                       "403 admin",
+		front + admin + request:                                                       "admin /",
+		front + admin + require + "; redirect https":                                  "301 admin",
+		front + "; redirect https" + admin + request:                                  "301 front",
+		front + require + admin + require:                                             "admin /",
+		front + require + admin + require + secure:                                    "403 admin",
+		front + request + admin + request + secure:                                    "admin /",
+		server + require + "; service secure; listen 443; acme a.test; route * front": "403 front",
 	} {
 		s := emptySite(t)
 		s.answerChallenges()
