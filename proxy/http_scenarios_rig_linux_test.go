@@ -203,7 +203,7 @@ func (v *rigSite) serve(w http.ResponseWriter, r *http.Request, finished <-chan 
 		fmt.Fprint(w, r.RequestURI, " ", r.Header["X-Forwarded-For"])
 	case "fields":
 		for name := range strings.SplitSeq(rest, "/") {
-			fmt.Fprint(w, r.Header[name])
+			fmt.Fprint(w, r.Header.Values(name))
 		}
 	case "peer":
 		io.WriteString(w, r.RemoteAddr)

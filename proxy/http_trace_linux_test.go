@@ -90,13 +90,10 @@ func logsEachRequest(s *httpRig) {
 	s.want(s.counted("away"), "[5xx:1]")
 }
 
-// countsRequestsWithoutResponse is a scenario. Only an HTTP/2 client is told that its server failed.
+// countsRequestsWithoutResponse is a scenario.
 func countsRequestsWithoutResponse(s *httpRig) {
 	s.do("POST", "/crash", strings.NewReader("order"))
-	want := "[failed:1]"
-	if s.protocol.http2 {
-		want = "[5xx:1]"
-	}
+	const want = "[5xx:1]"
 	eventually(s.t, want, func() bool { return s.counted("") == want })
 	if ownOnly := s.Responses("")[state.None]; ownOnly.Total() != 0 {
 		s.t.Error("the failure does not count for the server")
