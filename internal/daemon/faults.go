@@ -148,6 +148,15 @@ type faultsKey struct {
 	lastChange    *state.Change
 }
 
+// faults returns the faults of the files and of this machine that are in force.
+func (d *daemon) faults() commands.Faults {
+	found := d.file.faults()
+	v := d.state.View()
+	lacksDatabase := v.Global.GeoIPDB != "" && d.hasListeners() && !d.proxy.GeoIP().Known
+	found.NoCountries = lacksDatabase && config.DeniesCountries(v)
+	return found
+}
+
 // faults returns the faults that are in force, and whether the node's file has an edit that they hold back.
 func (f *fileSettings) faults() commands.Faults {
 	now := f.now()

@@ -267,7 +267,7 @@ func (d *daemon) build(o proxy.Options, mayForward func() (packets, answers bool
 		Revisions:    &d.revisions,
 		Discoverer:   d.discoverer,
 		Conflicts:    d.file.conflicts,
-		Faults:       d.file.faults,
+		Faults:       d.faults,
 		SharedLines:  d.file.sharedLines,
 		ExamineFiles: d.examineFiles,
 		Routing:      d.host.Routing,

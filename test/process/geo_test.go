@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -79,4 +80,29 @@ func TestCountries(t *testing.T) {
 	}
 	contains(t, "a database that is needed is removed", d.ask("no geoip_db"), "error: ", "match nobody without a database")
 	lets("it stays", "56")
+}
+
+func TestAStoredSiteReportsThatItsDeniedCountriesGetIn(t *testing.T) {
+	t.Parallel()
+	const problem = "clients from denied countries are admitted"
+	d := place(t)
+	d.backend(0)
+	file := filepath.Join(d.dir, "geo.mmdb")
+	args := []string{
+		"--data-dir", filepath.Join(d.dir, "data"), "--geoip-db", file, "--acl", "far deny country se", "--client-acl", "far", "{listen}", "{a}",
+	}
+	countries(t, file, map[int]string{2: "SE"})
+	d.start(args...)
+	d.Signal(syscall.SIGTERM)
+	d.ends(0)
+	if err := os.Remove(file); err != nil {
+		t.Fatal(err)
+	}
+	d.start(args...)
+	contains(t, "doctor", d.ask("doctor"), problem)
+	countries(t, file, map[int]string{2: "SE"})
+	poll.Expect(t, rig.Patience, func() bool { return !strings.Contains(d.ask("doctor"), problem) }, "the problem outlasts its cause")
+	if got := d.fetch(2); got == "a" {
+		t.Error("a client from a denied country is served")
+	}
 }

@@ -10,6 +10,9 @@ type Faults struct {
 	Lines    config.Report
 	Unmerged bool // the node's file has an edit that is not in force because of them
 
+	// NoCountries is set while a list denies countries, and this node has no database.
+	NoCountries bool
+
 	// Undecided are the services that lack the single_primary of their check, although no line says so.
 	Undecided []string
 }
@@ -31,6 +34,12 @@ func (h *Handler) faultProblems() (all []facts.Problem) {
 			Kind: facts.Misplaced, Text: f.Err().Error(),
 			Why: "the configuration does not act as it reads, and no edit is accepted until that is corrected",
 			Fix: "correct the file, and reload or apply it",
+		})
+	}
+	if found.NoCountries {
+		all = append(all, facts.Problem{
+			Kind: facts.Misplaced, Text: "geoip_db cannot be read on this node", Why: "clients from denied countries are admitted",
+			Fix: "install the database; pen reads it as soon as it is there",
 		})
 	}
 	for _, name := range found.Undecided {

@@ -126,12 +126,21 @@ func dnsHookProblems(c *subject) []config.Problem {
 	return nil
 }
 
-// geoIPProblems checks that geoip_db is a country database.
+// geoIPProblems checks that geoip_db is a country database. Its lack is a fault if it admits denied clients.
 func geoIPProblems(c *subject) []config.Problem {
-	if file := c.view.Global.GeoIPDB; file != "" {
-		if err := proxy.CheckGeoIP(file); err != nil {
-			return problem("geoip_db", fmt.Errorf("geoip_db: %w: country entries match nobody on this machine", err))
-		}
+	file := c.view.Global.GeoIPDB
+	if file == "" {
+		return nil
 	}
-	return nil
+	err := proxy.CheckGeoIP(file)
+	if err == nil {
+		return nil
+	}
+	opens := config.DeniesCountries(c.view)
+	return []config.Problem{{
+		Keyword: "geoip_db",
+		Err:     fmt.Errorf("geoip_db: %w: country entries match nobody on this machine; install the database there", err),
+		Strict:  opens,
+		Warning: !opens,
+	}}
 }

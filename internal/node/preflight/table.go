@@ -64,7 +64,7 @@ var checks = []check{
 	{"survive", eachService(surviveProblems), warn, warn, skip, skip, serving, syntax},
 	{"ephemeral ports", eachService(localPortProblems), warn, warn, skip, skip, serving, syntax},
 	{"CPU quota", cpuQuotaProblems, warn, warn, skip, skip, serving, syntax | config.FaultyCluster},
-	{"geoip_db", geoIPProblems, warn, warn, skip, skip, serving, 0},
+	{"geoip_db", geoIPProblems, refuse, refuse, skip, skip, serving, 0},
 
 	// An unwritable log does not stop a start, see logs.Clients. A command opens its log itself.
 	{"logs", logProblems, refuseUnlessDenied, skip, refuse, skip, anyNode, config.FaultyLogs},
