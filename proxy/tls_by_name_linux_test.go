@@ -253,6 +253,8 @@ func TestATargetWhoseCAsAreUnreadableAdmitsNobody(t *testing.T) {
 	s := newNamedSite(t, state.ClientCertificateRequired)
 	open := s.visit(adminName, s.ann, "h2")
 	open.want(t, adminName, "admin CN=ann")
+	s.mu.Lock() // a proposal of the proxy, such as a ticket key, would bring the former view back
+	defer s.mu.Unlock()
 	view, err := s.view().Preview(state.Command{Ops: []state.Op{setIn("admin", state.OptTLSCAFile, state.Text(s.dir+"/gone"))}})
 	if err != nil {
 		t.Fatal(err)

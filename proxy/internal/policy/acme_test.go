@@ -29,6 +29,10 @@ func TestPensOwnChallengesPassEveryLine(t *testing.T) {
 	equal(t, "a service without http inspects requests", s.services["front"].Dispatches(), false)
 }
 
+func TestACMEDirAloneTakesChallenges(t *testing.T) {
+	newSite(t, "acme_dir /www; "+server).expect("202 front", clerk, "GET "+otherChallenge)
+}
+
 func TestOnlyAnExactChallengePassesMaintenance(t *testing.T) {
 	s := newSite(t, "maintenance; "+server)
 	s.expect("front "+otherChallenge, clerk, "GET "+otherChallenge)

@@ -122,6 +122,7 @@ func TestWhatAListenerLeadsTo(t *testing.T) {
 		toApp + app + "http_log; " + askSSO + sso:               {routes: true, leadsToRestricted: true, credentials: true, logs: true},
 		toApp + "route a.test sso; " + app + sso + "http_log":   {routes: true, logs: true},
 		toApp + "route a.test sso; " + app + "http_log; " + sso: {routes: true, logs: true},
+		toApp + app + "ssl_client_certificate require":          {routes: true, leadsToRestricted: true},
 		diverted + app + sso:                                    {},
 		diverted + app + "http_log; " + askSSO + sso:            {leadsToRestricted: true, credentials: true, logs: true},
 	} {

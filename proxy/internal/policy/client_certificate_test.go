@@ -128,6 +128,7 @@ func TestAPortWithoutTLSServesNoTargetThatRequiresACertificate(t *testing.T) {
 		s.expect(want, clerk, "GET /")
 		s.expect("200 front", clerk, "GET "+ownChallenge)
 	}
+	newSite(t, server+require+"; service secure; listen 443; acme a.test; route * front").expect("403 front", clerk, "GET /")
 	newSite(t, front+"; redirect https"+admin+require).expect("403 admin", cdn, "GET /", "X-Forwarded-For: "+clerk, "X-Forwarded-Proto: https")
 }
 

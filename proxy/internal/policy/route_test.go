@@ -82,6 +82,13 @@ func TestRoutesOfClientsWithoutHTTP(t *testing.T) {
 	equal(t, "no route for no TLS", nameOf(front.RouteWithoutTLS(office)), "none")
 }
 
+func TestAnEndedConnectionTakesNoPassthroughRoute(t *testing.T) {
+	front := newSite(t, "no http; acme a.test; route a.test app passthrough; "+app).services["front"]
+	for isEnded, want := range map[bool]string{false: "app", true: "none"} {
+		equal(t, "target", nameOf(front.RouteByName(netip.MustParseAddr(clerk), []byte("a.test"), isEnded)), want)
+	}
+}
+
 func TestATargetThatServesNoTCPGetsNothing(t *testing.T) {
 	udp := state.Set{Service: "app", Option: state.OptProtocol, Value: state.Int(int(state.UDP))}
 	s := newSite(t, server+"; route */app app; divert method PUT app; "+app, udp)
