@@ -76,6 +76,22 @@ func (f State) Restored(backup *state.View, lines *config.Mentioned, l *config.L
 	return GoingBack(backup, f.View)
 }
 
+// FilesAgree reports whether the files of two nodes give the same settings, apart from the defaults of their
+// releases. lines are those of this node's files.
+func FilesAgree(a, b *state.View, lines *config.Mentioned, l *config.Local) bool {
+	upgraded := func(v *state.View) *state.View {
+		if v.Level() >= ownDefaults.Level {
+			return v
+		}
+		next, err := v.Preview(state.Command{Ops: lines.NewDefaults(v, v, l)})
+		if err != nil {
+			return v
+		}
+		return next
+	}
+	return len(config.Differences(upgraded(a), upgraded(b))) == 0
+}
+
 // withNewDefaults returns NewDefaults, and the state after them.
 func (f State) withNewDefaults(lines *config.Mentioned, l *config.Local) ([]state.Op, State, error) {
 	ops, err := f.NewDefaults(lines, l)
