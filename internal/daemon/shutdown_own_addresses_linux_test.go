@@ -26,7 +26,7 @@ func (w *world) restartWithoutVIP() {
 	w.await("the restart", func() bool { return w.nodes[0].Ready() == nil && w.nodes[0].clusterNode().Status().Quorum })
 }
 
-// stopWithIdleClient shuts the first node down while it has a client of serve_standby, and returns how
+// stopWithIdleClient shuts the first node down while it has a client at an own address, and returns how
 // long that took. The stop is cut short at the limit.
 func (w *world) stopWithIdleClient(drainTimeout string, limit time.Duration) time.Duration {
 	server, err := net.Listen("tcp", "127.0.0.1:0") // its backlog accepts
@@ -34,7 +34,7 @@ func (w *world) stopWithIdleClient(drainTimeout string, limit time.Duration) tim
 		w.t.Fatal(err)
 	}
 	defer server.Close()
-	for _, command := range []string{"server 0 " + server.Addr().String(), "serve_standby", "drain_timeout " + drainTimeout} {
+	for _, command := range []string{"server 0 " + server.Addr().String(), "drain_timeout " + drainTimeout} {
 		w.works(command)
 	}
 	var client net.Conn
@@ -51,6 +51,7 @@ func (w *world) stopWithIdleClient(drainTimeout string, limit time.Duration) tim
 func TestAnIdleClientOfAnOwnAddressDelaysAStopOnlyBriefly(t *testing.T) {
 	tier.NotQuick(t, "waits for a drain")
 	inWorld(t, quorum, true, func(w *world) {
+		w.works("serve_standby")
 		if took := w.stopWithIdleClient("3600", rig.Patience); took < maxOwnDrain || took >= rig.Patience {
 			t.Errorf("the stop took %v, want it to end by itself after %v", took, maxOwnDrain)
 		}
