@@ -61,7 +61,7 @@ linters:
         policy:
           files: ["**/proxy/internal/policy/*.go", "!$test"]
           list-mode: lax
-          allow: [net/http, net/netip, pen/internal/base, pen/internal/health, pen/proxy/internal/acl, pen/proxy/internal/acme, pen/proxy/internal/backend, pen/proxy/internal/clientlimit, pen/proxy/internal/cookie, pen/proxy/internal/divert, pen/proxy/internal/forwardauth, pen/proxy/internal/hashkey, pen/proxy/internal/htpasswd, pen/proxy/internal/http1, pen/proxy/internal/linefile, pen/proxy/internal/pathmatch, pen/proxy/internal/route, pen/proxy/internal/tally, pen/proxy/internal/textset, pen/state]
+          allow: [net/http, net/netip, pen/internal/base, pen/internal/health, pen/proxy/internal/acl, pen/proxy/internal/acme, pen/proxy/internal/backend, pen/proxy/internal/certs, pen/proxy/internal/clientlimit, pen/proxy/internal/cookie, pen/proxy/internal/divert, pen/proxy/internal/forwardauth, pen/proxy/internal/hashkey, pen/proxy/internal/htpasswd, pen/proxy/internal/http1, pen/proxy/internal/linefile, pen/proxy/internal/pathmatch, pen/proxy/internal/route, pen/proxy/internal/tally, pen/proxy/internal/textset, pen/state]
           deny:
             - {pkg: pen, desc: policy knows no event loop and no socket}
             - {pkg: net, desc: sockets belong to the event loops}
