@@ -48,7 +48,11 @@ func (c *checks) whyNoAllowList(l state.List) string {
 
 // clauseHeader refuses a header whose value an operator would take for that of pen, or of a gateway.
 func (c *checks) clauseHeader(at position, s *setting, condition state.Condition) {
-	c.headerPhrase(at, at.word, condition, "write a line for each, or list them in a file")
+	if isInQuotes(condition.Text) {
+		c.refusef(at, "%s: the quotes in %s would be part of the text: remove them, also around several words", at.word, condition.Text)
+	} else {
+		c.headerPhrase(at, at.word, condition, "write a line for each, or list them in a file")
+	}
 	name, listeners := condition.Header, s.listeners()
 	isReserved := func(r state.Restriction) bool { return slices.ContainsFunc(r.Reserved(), condition.IsAbout) }
 	for _, on := range append(slices.Clip(listeners), s.Service) {

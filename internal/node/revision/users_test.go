@@ -18,6 +18,7 @@ func TestAChangeNamesTheUsersThatItAddsAndRemoves(t *testing.T) {
 		{ann + bob, "", "[warning: the file users admits nobody any more; removed: ann and bob]"},
 		{ann + bob, strings.Replace(ann, "$a$", "$x$", 1) + bob, "[hint: another password in the file users: ann]"},
 		{ann + bob, bob + ann, "[]"},
+		{"GPTBot\n", "", "[warning: the file users is empty now: if that is a mistake, run penctl rollback]"},
 		{ann, "damaged", "[]"},
 		{"a page", "another page", "[]"},
 	} {
