@@ -138,6 +138,7 @@ func FuzzHaproxy(f *testing.F) {
 		`http-request deny if { path_reg ^/a(/|$)|\.(js|css)$ } !{ src 10.0.0.0/8 ::1 } || METH_POST; use_backend b unless { hdr_dom(host) -i a.org:81 }`,
 		`bind :443 ssl crt a.pem accept-proxy; redirect scheme https if !{ ssl_fc }; http-request replace-path /x(/)?(.*) /\2; monitor-uri /up`,
 		"mode tcp; tcp-request content reject if { req.ssl_sni -m end .a.org }; use_backend b if { req.ssl_sni 10.0.0.1 }",
+		"mode tcp; use_backend l if { req.ssl_sni a.org }; backend l; server s abns@x send-proxy; listen i; bind abns@x accept-proxy ssl crt a; server s 10.0.0.3:80",
 		`http-request return hdr X %[src] default-errorfiles status 503 if { path /x }; http-request auth realm a`,
 		`backend c; server s 10.0.0.3:80 a\nb; frontend g; bind :81 a\nb; default_backend c`, // a line end in a word split its note
 	} {
