@@ -15,6 +15,9 @@ const dueDefaultsInterval = 2 * time.Second
 
 // applyDueDefaults proposes reload.State.DueDefaults until ctx ends. A failed attempt is simply repeated.
 func (d *daemon) applyDueDefaults(ctx context.Context) {
+	if err := d.detectDNSAlone(ctx); err != nil {
+		d.log.Warn("DNS on port 53 is not detected: run penctl cluster level", "err", err)
+	}
 	for wait.Sleep(ctx, dueDefaultsInterval) {
 		if !slices.ContainsFunc(d.state.View().Services, servesWhenAllDown) || !d.leads() {
 			continue
@@ -23,6 +26,24 @@ func (d *daemon) applyDueDefaults(ctx context.Context) {
 			d.log.Debug("a new default is not applied yet", "err", err)
 		}
 	}
+}
+
+// detectDNSAlone gives a standalone node the default of udp_dns. That needs a state level to which nothing
+// else may ever raise such a node.
+func (d *daemon) detectDNSAlone(ctx context.Context) error {
+	v := d.state.View()
+	if d.local.Load().Clustered() || v.Level() >= state.DetectDNSLevel {
+		return nil
+	}
+	lines, err := d.file.sharedLines(v)
+	if err != nil {
+		return err
+	}
+	ops := lines.DetectDNS(v)
+	if len(ops) == 0 {
+		return nil
+	}
+	return d.Change(ctx, "upgrade", ops, func(*config.Local) {}, false)
 }
 
 func servesWhenAllDown(s *state.Service) bool {
