@@ -15,7 +15,30 @@ import (
 
 // isDNS reports whether a client's datagram to ln counts as a DNS query.
 func isDNS(settings *state.Settings, ln *listener, data []byte) bool {
-	return settings.UDPDNS || (settings.DetectDNS && ln.bound.Port() == state.DNSPort && dnsmatch.IsQuery(data))
+	return settings.UDPDNS || (detectsDNS(settings, ln) && dnsmatch.IsQuery(data))
+}
+
+// detectsDNS reports whether ln has DNS flows beside ordinary ones.
+func detectsDNS(settings *state.Settings, ln *listener) bool {
+	return settings.DetectDNS && ln.bound.Port() == state.DNSPort
+}
+
+// relayUnlessAnswer passes on a datagram of the server, unless it is a DNS answer. The client has asked
+// nothing, so such an answer is meant for an evicted flow that had the same port.
+func (l *loop) relayUnlessAnswer(c *conn, fl *flow) {
+	p := l.packetBuffers()
+	if err := p.ReceiveOne(c.half[serverSide].fd); err != 0 {
+		l.onReceiveError(c, err)
+		return
+	}
+	if dnsmatch.IsAnswer(p.Data(0)) {
+		c.frontend.droppedDatagrams.Add(1)
+		return
+	}
+	l.deliverReplies(c, fl, 1)
+	if fl.survival == nil {
+		l.considerFlow(c)
+	}
 }
 
 // stopBeingDNS turns a DNS flow into an ordinary one. DNSCrypt and tunnels may begin with a query, and go

@@ -219,3 +219,18 @@ func TestOnlyQueriesToPort53AreTakenForDNS(t *testing.T) {
 		})
 	}
 }
+
+func TestOtherTrafficOnPort53GetsNoLateAnswer(t *testing.T) {
+	query := dnsMessage(1, "www")
+	answer := query[:2] + "\x81" + query[3:]
+	s, server := newDNS(t, loopback)
+	client := s.call()
+	s.detectDNS(53)
+	from := server.gets(client, "a tunnel's first message")
+	server.sends(from, answer, "the tunnel's reply")
+	client.expect("the tunnel's reply")
+
+	server.gets(client, query)
+	server.sends(from, answer)
+	client.expect(answer)
+}

@@ -19,6 +19,8 @@ const (
 	maxLabel     = 63
 	maxName      = 255
 	typeAndClass = 4
+
+	responseAndOpcode = 0xf800 // among the flags
 )
 
 // Pending are the unanswered queries from one port, oldest first. Times are on any one monotonic
@@ -85,12 +87,18 @@ func (p *Pending) Answer(reply []byte) bool {
 // IsQuery reports whether datagram is a standard query with one well-formed question and no answer. Random
 // bytes, as of a tunnel or DNSCrypt, pass for one less than once in 2^37 times.
 func IsQuery(datagram []byte) bool {
-	const responseAndOpcode = 0xf800
-	return len(datagram) > headerSize &&
-		field(datagram, flagsAt)&responseAndOpcode == 0 &&
-		field(datagram, questionsAt) == 1 &&
-		field(datagram, answersAt) == 0 &&
-		questionOf(datagram) != nil
+	return HasQuestion(datagram) && field(datagram, flagsAt)&responseAndOpcode == 0 && field(datagram, answersAt) == 0
+}
+
+// HasQuestion reports whether datagram is a DNS message of any kind with a well-formed question.
+func HasQuestion(datagram []byte) bool {
+	return len(datagram) > headerSize && field(datagram, questionsAt) == 1 && questionOf(datagram) != nil
+}
+
+// IsAnswer reports whether datagram is the response to a standard query.
+func IsAnswer(datagram []byte) bool {
+	const response = 0x8000
+	return HasQuestion(datagram) && field(datagram, flagsAt)&responseAndOpcode == response
 }
 
 func field(message []byte, at int) uint16 { return binary.BigEndian.Uint16(message[at:]) }
