@@ -53,7 +53,7 @@ func TestAnOpenConnectionReconnectsWhenItsNameBeginsToPass(t *testing.T) {
 	v.want(t, wwwName, "www")
 	s.passThrough(wwwName)
 	v.want(t, wwwName, "421")
-	eventually(t, "a GOAWAY", func() bool { return !v.h2.CanTakeNewRequest() })
+	eventually(t, "a GOAWAY", func() bool { return v.h2.Available() == 0 })
 }
 
 func TestAHelloTakesTheSettingsOfItsEnd(t *testing.T) {

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -9,8 +10,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-
-	"golang.org/x/net/http2"
 
 	"pen/proxy/internal/certs/certtest"
 	"pen/state"
@@ -78,7 +77,7 @@ type visitor struct {
 	*tls.Conn
 	wasAsked bool
 	in       *bufio.Reader
-	h2       *http2.ClientConn
+	h2       *http.ClientConn
 }
 
 // visitorConfig returns the configuration of a client that shows who whatever CAs it is asked for. who may
@@ -106,7 +105,11 @@ func (s *namedSite) visitWith(cfg *tls.Config) *visitor {
 	v.Conn, _ = s.try(cfg) // get reports a failure
 	v.in = bufio.NewReader(v.Conn)
 	if v.ConnectionState().NegotiatedProtocol == "h2" {
-		v.h2, _ = new(http2.Transport).NewClientConn(v.Conn)
+		transport := http.Transport{
+			DialTLSContext:    func(context.Context, string, string) (net.Conn, error) { return v.Conn, nil },
+			ForceAttemptHTTP2: true,
+		}
+		v.h2, _ = transport.NewClientConn(s.t.Context(), "https", "site.test:443")
 	}
 	s.t.Cleanup(func() { v.Close() })
 	return v
@@ -328,7 +331,7 @@ func TestAChangeReachesOpenConnections(t *testing.T) {
 		s.apply(state.SetRoute{Pattern: wwwName, To: "admin"})
 		public.want(t, wwwName, "421")
 		if public.h2 != nil {
-			eventually(t, "a GOAWAY", func() bool { return !public.h2.CanTakeNewRequest() })
+			eventually(t, "a GOAWAY", func() bool { return public.h2.Available() == 0 })
 		}
 	})
 }

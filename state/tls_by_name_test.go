@@ -13,7 +13,10 @@ func TestTLSByNameNeedsItsLevel(t *testing.T) {
 	route := SetRoute{Service: "front", Pattern: "a.test", To: "admin"}
 	plainRoute := SetRoute{Service: "plain", Pattern: "a.test", To: "admin"}
 	site := []Op{
-		SetLevel{BaseLevel}, AddService{"front"}, AddService{"admin"}, AddService{"plain"},
+		SetLevel{BaseLevel},
+		AddService{"front"},
+		AddService{"admin"},
+		AddService{"plain"},
 		listens("front"), listens("plain"), text("front", OptTLSCertificate, "cert"),
 	}
 	mutual := []Op{route, asks("front", ClientCertificateRequired), text("front", OptTLSCAFile, "staff")}

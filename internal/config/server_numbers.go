@@ -70,12 +70,12 @@ func (p *planDraft) assignSlot(service, name string) (int, error) {
 }
 
 // takeNumber reserves the lowest unused server number.
-func (d *serviceDraft) takeNumber() int {
-	for d.used[d.unused] {
-		d.unused++
+func (s *serviceDraft) takeNumber() int {
+	for s.used[s.unused] {
+		s.unused++
 	}
-	d.used.Add(d.unused, d.unused)
-	return d.unused
+	s.used.Add(s.unused, s.unused)
+	return s.unused
 }
 
 // assignRange returns the server slots for a discovery: its present range, or else the range that the

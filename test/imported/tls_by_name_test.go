@@ -93,7 +93,9 @@ func TestHaproxyGivesEachNameTheSameTLS(t *testing.T) {
 			running := rig.Start(t, dir, pen(t), rig.AsRoot("-f", "-F", "pen.conf")...)
 
 			ann, stranger := staff.Client(), rig.NewAuthority(t, "staff").Client()
-			if !eventually(func() bool { return backendOf(old, "admin.test", ann)+backendOf(now, "admin.test", ann) == "adminadmin" }) {
+			if !eventually(func() bool {
+				return backendOf(old, "admin.test", ann)+backendOf(now, "admin.test", ann) == "adminadmin"
+			}) {
 				t.Fatalf("haproxy or pen does not answer:\n%s\n%s\n%s", imported, peer.Stderr(), running.Stderr())
 			}
 			for who, identity := range map[string]*tls.Config{"ann": ann, "a stranger": stranger, "anybody": {InsecureSkipVerify: true}} {

@@ -102,12 +102,12 @@ func (p *Proof) verdictOf(service string) *verdict {
 
 // verify returns the client's chains under the CAs of l, and remembers them in v.
 func (p *Proof) verify(v *verdict, l *loadedCert) [][]*x509.Certificate {
-	switch {
-	case l.trust == Digest{}: // there are no CAs
+	switch l.trust {
+	case Digest{}: // there are no CAs
 		return nil
-	case l.trust == p.cas:
+	case p.cas:
 		return p.chains
-	case l.trust == v.cas:
+	case v.cas:
 		return v.verified
 	}
 	options := x509.VerifyOptions{
