@@ -138,6 +138,22 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 	}
 }
 
+func TestAnIdleCommandIsRefusedWithStoredConfigToo(t *testing.T) {
+	p := planOf(t, "service a; listen 80; server a 10.0.0.1:80")
+	p.Local.Mentioned = p.Mentioned
+	p.Local.StoredConfig = true
+	for command, wantOK := range map[string]bool{"service a ssl_ca_file ca.pem": false, "service a timeout 9": true} {
+		s, _ := ParseControl(command)
+		ops, err := Planner{View: p.View, Local: p.Local}.Ops(t.Context(), s)
+		if err != nil {
+			t.Fatalf("%s: %v", command, err)
+		}
+		if found := s.Judge(p.View, state.Command{Ops: ops}, &p.Local); found.OK() != wantOK {
+			t.Errorf("%s: got %v, want it accepted: %t", command, found, wantOK)
+		}
+	}
+}
+
 func TestACommandCannotLetAForwardingHeaderThrough(t *testing.T) {
 	const site = "listen 80; http; server a 10.0.0.1:80; "
 	s, _ := ParseControl("no header request X-Forwarded-Host")

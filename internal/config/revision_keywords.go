@@ -60,6 +60,7 @@ func (c *checks) storedConfig(statements []Statement) {
 	for i := range statements {
 		if s := &statements[i]; s.Keyword.Kind == KindReplicated &&
 			!s.stored &&
+			s.context != InControl && // this error would hide what is really wrong with a command
 			!s.inherited &&
 			len(errs) < maxErrors {
 			errs = append(errs, &Error{Pos: s.Pos, What: s.Keyword.Name + " is a shared setting: with stored_config it belongs in the file that you give to penctl apply"})
