@@ -92,6 +92,7 @@ func TestNewTLSClientsGetIntoALoopThatNeverRests(t *testing.T) {
 func TestConnectedClientsDoNotWaitForQueuedHandshakes(t *testing.T) {
 	s := newSafe(t, Options{Loops: 1}, startServer(t, loopback, echo))
 	connected := s.connect(s.client())
+	exchange(t, connected, "first") // the client's handshake ends before pen has computed its last step
 	s.withoutCPU()
 	go tls.Client(s.dial(), s.client()).Handshake()
 	s.awaitQueuedHandshakes(1)

@@ -250,6 +250,9 @@ func TestSitesOpen(t *testing.T) {
 		must(t, p.c.Start(p.Nodes...))
 		first := p.Nodes[0]
 		p.awaitHolder()
+		if len(p.Nodes) == 1 { // its DNS service makes it rise by itself, a moment after its start
+			p.raiseLevel()
+		}
 		s.same(p, said)
 		p.hasClients(said.Servers)
 		if s.stored {

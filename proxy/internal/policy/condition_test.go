@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pen/proxy/internal/policy"
+	"pen/test/tier"
 )
 
 const (
@@ -174,7 +175,7 @@ func conditionalRequest(t testing.TB, line string) func() {
 
 func TestConditionsAllocateNothing(t *testing.T) {
 	for _, c := range conditionalLines {
-		equal(t, c.name, testing.AllocsPerRun(10, conditionalRequest(t, c.line)), 0)
+		equal(t, c.name, tier.AllocsPerRun(t, 10, conditionalRequest(t, c.line)), 0)
 	}
 }
 
