@@ -1,7 +1,5 @@
 # Every linter is named; nothing runs because it is a default.
 version: "2"
-run:
-  go: "1.26" # the language; the linter would take the toolchain of go.mod for it
 linters:
   default: none
   enable: [bodyclose, copyloopvar, depguard, errcheck, errorlint, govet, ineffassign, misspell, nolintlint, revive, staticcheck, unconvert, unused, usestdlibvars]

@@ -4,7 +4,7 @@
 #
 # Go compiles for the other architectures, so they need no emulator. Docker's legacy builder sets
 # neither BUILDPLATFORM nor TARGETARCH, and builds for its own machine.
-FROM --platform=${BUILDPLATFORM:-linux} golang:1.26 AS build
+FROM --platform=${BUILDPLATFORM:-linux} golang:1.27 AS build
 RUN apt-get update && apt-get install -y --no-install-recommends libcap2-bin
 # The image would otherwise ignore the line `toolchain` of go.mod.
 ENV GOTOOLCHAIN=auto

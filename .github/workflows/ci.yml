@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 60
     # The tests need Debian 12's packages, root and namespaces. An init process reaps their orphans.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     strategy:
       fail-fast: false
