@@ -36,7 +36,7 @@ func capacityCases() []benchmark {
 	overload := func(name string, noReuse bool) benchmark {
 		return benchmark{
 			Name: name, Shape: https(20), Rounds: 2, Time: 3 * time.Second,
-			capacity: capacity{Share: 20, Requests: 1000, Overload: true, NoReuse: noReuse},
+			Share: 20, Requests: 1000, Overload: true, NoReuse: noReuse,
 			// A proxy that serves in order of arrival falls behind by the clients' patience in this time.
 			WarmUp: 4500 * ms,
 		}
@@ -44,14 +44,14 @@ func capacityCases() []benchmark {
 	all := []benchmark{
 		{Name: "capacity-http", Shape: plain(few)},
 		{Name: "capacity-https", Shape: https(few)},
-		{Name: "capacity-h2", Shape: h2(few), capacity: capacity{Streams: 4}},
-		{Name: "capacity-tls", Shape: https(few), capacity: capacity{Requests: 1000}},
+		{Name: "capacity-h2", Shape: h2(few), Streams: 4},
+		{Name: "capacity-tls", Shape: https(few), Requests: 1000},
 		{Name: "capacity-down", Shape: download},
 
-		{Name: "capacity-http-many", Shape: plain(many), capacity: capacity{Ramp: 600 * ms}},
-		{Name: "capacity-https-many", Shape: https(many), capacity: capacity{Ramp: 2000 * ms}},
-		{Name: "capacity-h2-many", Shape: h2(many), capacity: capacity{Ramp: 2000 * ms}},
-		{Name: "capacity-tls-many", Shape: https(many), capacity: capacity{Requests: many}, Rounds: 5},
+		{Name: "capacity-http-many", Shape: plain(many), Ramp: 600 * ms},
+		{Name: "capacity-https-many", Shape: https(many), Ramp: 2000 * ms},
+		{Name: "capacity-h2-many", Shape: h2(many), Ramp: 2000 * ms},
+		{Name: "capacity-tls-many", Shape: https(many), Requests: many, Rounds: 5},
 
 		{Name: "capacity-site", Shape: browsers, Cluster: true, Site: true, Rounds: 6, Time: time.Second},
 		overload("capacity-overload", false),

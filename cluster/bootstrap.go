@@ -252,9 +252,9 @@ func (f *bootstrap) run(ctx context.Context) (err error) {
 		}
 		n := f.meta.Load()
 		self := bootstrapPeer{
-			Member:         storage.Member{Node: n.Node, Addr: f.self},
-			bootstrapReply: bootstrapReply{State: f.standaloneState != nil},
-			index:          slices.Index(f.listed, f.self),
+			Node: n.Node, Addr: f.self,
+			State: f.standaloneState != nil,
+			index: slices.Index(f.listed, f.self),
 		}
 		switch what, target := nextStep(self, n, others, len(f.listed)); what {
 		case stepJoin:

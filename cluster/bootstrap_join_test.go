@@ -17,7 +17,7 @@ import (
 func TestWaitsFor(t *testing.T) {
 	peers := []Peer{{Addr: memnet.Addr(0)}, {Addr: memnet.Addr(1)}, {Addr: memnet.Addr(2)}}
 	here := func(i int, unlisted bool) bootstrapPeer {
-		return bootstrapPeer{Member: storage.Member{Node: ident.ID{byte(i)}, Addr: memnet.Addr(i)}, bootstrapReply: bootstrapReply{Unlisted: unlisted}, name: "pen" + string(rune('1'+i))}
+		return bootstrapPeer{Node: ident.ID{byte(i)}, Addr: memnet.Addr(i), Unlisted: unlisted, name: "pen" + string(rune('1'+i))}
 	}
 	for _, c := range []struct {
 		answers []bootstrapPeer

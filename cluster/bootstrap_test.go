@@ -30,9 +30,9 @@ import (
 )
 
 func TestNextStep(t *testing.T) {
-	me := bootstrapPeer{Member: storage.Member{Node: ident.ID{1}}, index: 1}
+	me := bootstrapPeer{Node: ident.ID{1}, index: 1}
 	fresh := func(node byte, place int) bootstrapPeer {
-		return bootstrapPeer{Member: storage.Member{Node: ident.ID{node}}, index: place}
+		return bootstrapPeer{Node: ident.ID{node}, index: place}
 	}
 	part := fresh(9, 2)
 	part.Formation = ident.ID{7}

@@ -80,8 +80,8 @@ func (c *raftCore) commitUpdateFor(id string) *raft.AppendEntriesRequest {
 	}
 	self := []byte(c.trans.LocalAddr())
 	return &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(c.id), Addr: self},
-		Term:      term, PrevLogEntry: last, PrevLogTerm: l.Term, LeaderCommitIndex: committed,
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(c.id), Addr: self,
+		Term: term, PrevLogEntry: last, PrevLogTerm: l.Term, LeaderCommitIndex: committed,
 	}
 }
 

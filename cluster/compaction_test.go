@@ -36,8 +36,8 @@ func TestEveryNodeCompactsBySize(t *testing.T) {
 		}
 
 		q := &raft.AppendEntriesRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.id), Addr: []byte(leader.trans.LocalAddr())},
-			Term:      leader.raft.CurrentTerm(), PrevLogEntry: previous.Index, PrevLogTerm: previous.Term, Entries: []*raft.Log{&repeated},
+			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.id), Addr: []byte(leader.trans.LocalAddr()),
+			Term: leader.raft.CurrentTerm(), PrevLogEntry: previous.Index, PrevLogTerm: previous.Term, Entries: []*raft.Log{&repeated},
 		}
 		var reply raft.AppendEntriesResponse
 		must(t, leader.trans.AppendEntries(raft.ServerID(follower.ID()), follower.core.Load().trans.LocalAddr(), q, &reply))

@@ -13,7 +13,7 @@ import (
 func mayFallBack(n *testNode) bool {
 	e := Evidence{
 		Eligible: true, Carrier: true, Free: true, RunningFor: time.Minute, PeerEvidence: n.Fallback.PeerEvidence(),
-		Gateway: Gateway{Answers: true, SteadyFor: time.Minute},
+		Answers: true, SteadyFor: time.Minute,
 	}
 	return DecideFallback(e, n.HeartbeatTimeout()).Act == ActAcquire
 }

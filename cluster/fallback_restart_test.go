@@ -205,8 +205,8 @@ func TestAfterASeparationOnlyAFreshRefusalReplacesTheGateway(t *testing.T) {
 }
 
 func TestARefusalExpiresBeforeANewProcessHasProbed(t *testing.T) {
-	holder := Evidence{Holds: HoldsChallenger, PeerEvidence: PeerEvidence{Refuses: true}}
-	starter := Evidence{PeerEvidence: PeerEvidence{Resumes: true}}
+	holder := Evidence{Holds: HoldsChallenger, Refuses: true}
+	starter := Evidence{Resumes: true}
 	_, _, every := starter.challengeTiming(MinHeartbeat)
 	if lasts := holder.holdTime(MaxHeartbeat); lasts <= 0 || lasts >= probeCount*every {
 		t.Errorf("a refusal counts for %v, and the probes take %v", lasts, probeCount*every)

@@ -10,8 +10,8 @@ import (
 func evidence() Evidence {
 	return Evidence{
 		Eligible: true, Carrier: true, Free: true, RunningFor: time.Hour,
-		Gateway:      Gateway{Name: "the gateway", Answers: true, SteadyFor: time.Hour},
-		PeerEvidence: PeerEvidence{Pair: true, Path: "gossip", Silence: 700 * ms, HasReported: true},
+		Name: "the gateway", Answers: true, SteadyFor: time.Hour,
+		Pair: true, Path: "gossip", Silence: 700 * ms, HasReported: true,
 	}
 }
 
@@ -165,7 +165,7 @@ func TestFallbackRightEndsFirst(t *testing.T) {
 		if d.Act != ActKeep || e.Silence-100*ms-d.HoldTime < fallbackMargin {
 			t.Errorf("heartbeat timeout %v: %v for %v, and taken after %v", hb, d.Act, d.HoldTime, e.Silence)
 		}
-		if p := DecideFallback(Evidence{Eligible: true, Carrier: true, RunningFor: hb, Gateway: e.Gateway, PeerEvidence: PeerEvidence{Pair: true, Path: "x", Silence: hb, HasReported: true}}, hb); hb+probeCount*p.ProbeInterval > e.Silence {
+		if p := DecideFallback(Evidence{Eligible: true, Carrier: true, RunningFor: hb, Gateway: e.Gateway, Pair: true, Path: "x", Silence: hb, HasReported: true}, hb); hb+probeCount*p.ProbeInterval > e.Silence {
 			t.Errorf("heartbeat timeout %v: asking takes until %v, and the silence only %v", hb, hb+probeCount*p.ProbeInterval, e.Silence)
 		}
 	}
@@ -178,8 +178,8 @@ func TestFallbackHasOneWinner(t *testing.T) {
 		bit := func(i int) bool { return n>>i&1 == 1 }
 		side := func(gateway, incumbent, ordered, outranked bool) Evidence {
 			e := Evidence{
-				Holds: HoldsChallenger, Eligible: true, Carrier: true, Ordered: ordered, Gateway: Gateway{Answers: gateway},
-				PeerEvidence: PeerEvidence{Pair: true, Outranks: outranked, HearsUs: true},
+				Holds: HoldsChallenger, Eligible: true, Carrier: true, Ordered: ordered, Answers: gateway,
+				Pair: true, Outranks: outranked, HearsUs: true,
 			}
 			if incumbent {
 				e.Holds = HoldsIncumbent

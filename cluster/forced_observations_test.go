@@ -62,7 +62,7 @@ func TestMergedObservationsFollowThoseInTheLog(t *testing.T) {
 		address, version := v.Service("").Servers[0].Address, v.Certificate("a.test").Version
 		for _, o := range []state.Op{
 			state.UpdateServerIP{Was: address, To: address.IP.Next()},
-			state.PutCertificate{Was: version, Certificate: state.Certificate{Name: "a.test", Version: version + 1}},
+			state.PutCertificate{Was: version, Name: "a.test", Version: version + 1},
 			state.RotateTickets{Was: v.Tickets()[0].Since, Key: [32]byte{byte(version)}},
 		} {
 			all = append(all, withRequestID(state.Command{Time: v.Time + 1000, Ops: []state.Op{o}}))
@@ -117,7 +117,7 @@ func TestMergingRevivesNoStaleAddress(t *testing.T) {
 func TestForcedCertificatesAreMergedByName(t *testing.T) {
 	base, err := state.New().View().Preview(state.Command{Ops: []state.Op{
 		state.SetLevel{Level: state.NewestLevel},
-		state.PutCertificate{Certificate: state.Certificate{Name: "a.test", Version: 7}},
+		state.PutCertificate{Name: "a.test", Version: 7},
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -126,7 +126,7 @@ func TestForcedCertificatesAreMergedByName(t *testing.T) {
 	want := base
 	for i := range 2 * MaxForced {
 		c := want.Certificate([]string{"a.test", "b.test"}[i%2])
-		o := state.PutCertificate{Was: c.Version, Certificate: state.Certificate{Name: c.Name, Version: c.Version + 1, Failures: i}}
+		o := state.PutCertificate{Was: c.Version, Name: c.Name, Version: c.Version + 1, Failures: i}
 		if i%7 == 0 && i > 1 {
 			o.Was-- // stale
 		}

@@ -92,7 +92,7 @@ func TestMergingChangesNoSettings(t *testing.T) {
 	base, err := state.New().View().Preview(state.Command{Ops: []state.Op{
 		state.SetLevel{Level: state.NewestLevel},
 		setApp(0, 1), setApp(1, 1),
-		state.SetDiscovery{Discovery: state.Discovery{Name: "app.test", Port: 80, First: 2, Last: 3}},
+		state.SetDiscovery{Name: "app.test", Port: 80, First: 2, Last: 3},
 	}})
 	must(t, err)
 	settings := func(v *state.View) (all []any) {
@@ -135,7 +135,7 @@ func drawChange(r *rand.Rand, v *state.View, step byte) state.Op {
 	case n%4 == 0:
 		return state.UpdateServerIP{Index: slot, Was: v.Service("").Servers[slot].Address, To: appAt(host).IP}
 	case n%4 == 1:
-		return state.SetTarget{Target: state.Target{Discovery: "app.test", Slot: 2 + slot, Address: appAt(host), Port: 80, Since: v.Time, Gone: host == 1}}
+		return state.SetTarget{Discovery: "app.test", Slot: 2 + slot, Address: appAt(host), Port: 80, Since: v.Time, Gone: host == 1}
 	case n%4 == 2:
 		return rotationOf(v, step)
 	}

@@ -12,7 +12,7 @@ func TestDiscoveredServersOfALongFallbackAreMerged(t *testing.T) {
 	ip := netip.MustParseAddr("10.0.0.0")
 	for i := range 4 * MaxForced {
 		ip = ip.Next()
-		target := state.SetTarget{Target: state.Target{Slot: i % 2, Address: state.Address{IP: ip}}}
+		target := state.SetTarget{Slot: i % 2, IP: ip}
 		pending = withObservation(state.New().View(), 1, pending, withRequestID(state.Command{Ops: []state.Op{target}}))
 	}
 	if len(pending) != 1 || len(pending[0].Ops) != 3 || !IsObservation(pending[0]) {

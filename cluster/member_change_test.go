@@ -23,7 +23,7 @@ func TestReconfigure(t *testing.T) {
 		return raft.Server{Suffrage: s, ID: raft.ServerID(id(n).String()), Address: raft.ServerAddress(memnet.Addr(addr).String())}
 	}
 	alive := func(n byte, addr int, applied uint64) peerReport {
-		return peerReport{nodeReport: nodeReport{Applied: applied}, hello: transport.Hello{Node: id(n), Addr: memnet.Addr(addr)}}
+		return peerReport{Applied: applied, hello: transport.Hello{Node: id(n), Addr: memnet.Addr(addr)}}
 	}
 	at := func(addr int) Peer { return Peer{Addr: memnet.Addr(addr)} }
 	boot := func(h peerReport, n byte) peerReport {

@@ -15,9 +15,9 @@ import (
 
 func TestCauseOfAnElection(t *testing.T) {
 	now := time.Now()
-	last := moves.Tenure{Key: moves.Key{Node: ID{1}, Process: ID{2}}}
+	last := moves.Tenure{Node: ID{1}, Process: ID{2}}
 	holder, witness := last.Node.String(), ID{3}.String()
-	alive := peer{state: peerAlive, peerReport: peerReport{hello: transport.Hello{Boot: last.Process}, at: now}}
+	alive := peer{state: peerAlive, hello: transport.Hello{Boot: last.Process}, at: now}
 	silent, exited, restarted, reunited := alive, alive, alive, alive
 	silent.at = now.Add(-time.Second)
 	exited.state = peerExited

@@ -68,7 +68,7 @@ func (t ownTenure) isOver(h HolderStatus) bool { return t.Number == 0 || h.Since
 // newTenure describes the tenure that this node has just begun, but for its number.
 func (l *moveLog) newTenure(began time.Time, fallback FallbackStatus) moves.Tenure {
 	self := l.hello()
-	t := moves.Tenure{Key: moves.Key{Node: self.Node, Process: self.Boot}, Began: began}
+	t := moves.Tenure{Node: self.Node, Process: self.Boot, Began: began}
 	if fallback != (FallbackStatus{}) && !fallback.Incumbent {
 		t.Term = fallback.Term
 		t.Reason = election.ChangeFallback

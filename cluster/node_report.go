@@ -173,7 +173,7 @@ func (r *reporter) build() nodeReport {
 		CapacityMoves:   r.moves.load().ForReport(now),
 		Addresses:       own.addresses,
 		Connections:     own.connections,
-		abilities:       abilities{HoldTime: true, HoldLimit: true, Syncs: true},
+		HoldTime:        true, HoldLimit: true, Syncs: true,
 	}
 	if own.pastFallbacks > 0 {
 		o.PastFallbacks = &pastFallbacks{own.pastFallbacks, now.Sub(own.fallbackEnded).Milliseconds()}

@@ -136,7 +136,7 @@ func TestSimLateTransferRequestLeavesTheLeader(t *testing.T) {
 	simulate(t, 1, weather{hb: 200 * ms, script: func(s *sim) {
 		leader, before := s.steadyLeader()
 		sender := s.nodes[(leader+1)%simNodes].core
-		q := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(sender.id)}}
+		q := &raft.TimeoutNowRequest{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(sender.id)}
 		must(s.t, sender.trans.TimeoutNow(raft.ServerID(s.ids[leader].String()), s.nodes[leader].core.trans.LocalAddr(), q, &raft.TimeoutNowResponse{}))
 		if _, after := s.steadyLeader(); after != before {
 			s.t.Errorf("term %d after the request, want %d", after, before)

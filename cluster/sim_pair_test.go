@@ -194,8 +194,10 @@ func (s *pairSim) look(i int, now time.Time) {
 	if n.right != HoldsNothing && now.Sub(n.looked) > seen.HoldLimit(hb) {
 		n.right = HoldsNothing
 	}
-	e := Evidence{Holds: n.right, Eligible: true, Carrier: true, Free: n.free(now), RunningFor: time.Hour, PeerEvidence: seen}
-	e.Gateway = Gateway{Name: "the gateway", Answers: !n.answered.IsZero(), Age: now.Sub(n.answered), SteadyFor: now.Sub(n.steady), LosslessFor: now.Sub(n.lossless)}
+	e := Evidence{
+		Holds: n.right, Eligible: true, Carrier: true, Free: n.free(now), RunningFor: time.Hour, PeerEvidence: seen,
+		Gateway: Gateway{Name: "the gateway", Answers: !n.answered.IsZero(), Age: now.Sub(n.answered), SteadyFor: now.Sub(n.steady), LosslessFor: now.Sub(n.lossless)},
+	}
 	if l.Valid {
 		e.Holds = HoldsQuorum
 	}

@@ -159,9 +159,9 @@ func (n *Node) ownRecord() peer {
 	h := n.mux.Hello()
 	h.Addr, h.Heartbeat = n.cfg.Self, n.HeartbeatTimeout()
 	return peer{
-		peerReport: peerReport{nodeReport: n.reports.build(), hello: h, at: time.Now()},
-		state:      peerAlive,
-		behind:     n.peers.ownLag(),
+		nodeReport: n.reports.build(), hello: h, at: time.Now(),
+		state:  peerAlive,
+		behind: n.peers.ownLag(),
 	}
 }
 

@@ -29,15 +29,15 @@ func TestStatusDocument(t *testing.T) {
 		case ty.Kind() == reflect.Slice:
 			look(ty.Elem(), path)
 		case ty.Kind() == reflect.Struct:
-			for i := range ty.NumField() {
-				name, _, _ := strings.Cut(ty.Field(i).Tag.Get("json"), ",")
+			for field := range ty.Fields() {
+				name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 				if name == "-" {
 					continue
 				}
-				if ty.Field(i).IsExported() && !snake.MatchString(name) {
-					t.Errorf("%s: field %s of %v is called %q", path, ty.Field(i).Name, ty, name)
+				if field.IsExported() && !snake.MatchString(name) {
+					t.Errorf("%s: field %s of %v is called %q", path, field.Name, ty, name)
 				}
-				look(ty.Field(i).Type, path+"."+name)
+				look(field.Type, path+"."+name)
 			}
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func banOps(prefix string, until state.Time) []state.Op {
-	return []state.Op{state.SetLevel{Level: 5}, state.SetBan{Ban: state.Ban{Prefix: netip.MustParsePrefix(prefix), Until: until}}}
+	return []state.Op{state.SetLevel{Level: 5}, state.SetBan{Prefix: netip.MustParsePrefix(prefix), Until: until}}
 }
 
 func TestBanAppliesToTheClientInAProxyHeader(t *testing.T) {

@@ -27,7 +27,7 @@ func TestPlacesThatANodeFindsForItself(t *testing.T) {
 	} {
 		view := &state.View{}
 		for _, n := range tt.connMax {
-			view.Services = append(view.Services, &state.Service{Settings: state.Settings{ConnMax: n}})
+			view.Services = append(view.Services, &state.Service{ConnMax: n})
 		}
 		var got []int
 		for _, sv := range (&Options{Files: tt.files, Memory: tt.memory}).withConnLimits(view).Services {
@@ -55,7 +55,7 @@ func TestAutomaticConnMaxAllowsForTLSToServers(t *testing.T) {
 
 func TestAutomaticConnMaxLeavesDescriptorsForFurtherPorts(t *testing.T) {
 	further, _ := state.ParsePorts("1001-3000")
-	view := &state.View{Services: []*state.Service{{Settings: state.Settings{FurtherPorts: further}}}}
+	view := &state.View{Services: []*state.Service{{FurtherPorts: further}}}
 	if got := (&Options{Files: 12_000}).withConnLimits(view).Services[0].ConnMax; got != 5000 {
 		t.Errorf("got %d connections, want 5000 beside 2000 listeners", got)
 	}

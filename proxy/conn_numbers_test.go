@@ -15,7 +15,7 @@ func TestSlotsAreTakenInTheOriginalsOrder(t *testing.T) {
 	var c connNumbers
 	c.grow(6)
 	at := map[byte]int{}
-	for _, step := range strings.Fields(script) {
+	for step := range strings.FieldsSeq(script) {
 		if step[0] == '-' {
 			c.release(at[step[1]])
 			continue

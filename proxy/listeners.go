@@ -112,9 +112,7 @@ func (p *Proxy) closeAll(fresh map[listenAddr]*listener, err error) error {
 // holds mu.
 func (p *Proxy) listeners() map[listenAddr]*listener {
 	all := map[listenAddr]*listener{}
-	for at, ln := range p.prepared {
-		all[at] = ln
-	}
+	maps.Copy(all, p.prepared)
 	for _, f := range *p.frontends.Load() {
 		for _, ln := range f.listeners {
 			all[ln.listenAddr] = ln

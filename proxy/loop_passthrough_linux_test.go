@@ -103,7 +103,7 @@ func TestTheListenersRulesApplyToPassingClients(t *testing.T) {
 	}{
 		{"client_acl", []state.Op{list("192.0.2.1"), setIn("", state.OptClientACL, state.Int(1))}, false},
 		{"a listed client", []state.Op{list("127.0.0.1"), setIn("", state.OptClientACL, state.Int(1))}, true},
-		{"ban", []state.Op{state.SetBan{Ban: state.Ban{Prefix: here, Until: 1 << 60}}}, false},
+		{"ban", []state.Op{state.SetBan{Prefix: here, Until: 1 << 60}}, false},
 		{"proxy_in", trust("127.0.0.1"), false},
 		{"maintenance", []state.Op{setIn("", state.OptMaintenance, state.Text("on"))}, false},
 		{"maintenance of the target", []state.Op{setIn("vault", state.OptMaintenance, state.Text("on")), setIn("ssh", state.OptMaintenance, state.Text("on"))}, false},

@@ -231,7 +231,7 @@ func TestAdoptedFlowsKeepTheirPROXYHeader(t *testing.T) {
 
 func FuzzParseSurvivingFlow(f *testing.F) {
 	flow := inet.Flow{Local: netip.MustParseAddrPort("10.0.0.1:40000"), Remote: netip.MustParseAddrPort("10.0.0.2:53"), UDP: true}
-	value, _ := json.Marshal(survivingFlow{FlowRecord: FlowRecord{Listener: "udp 10.0.0.1:53", Sender: []byte{2, 0}}})
+	value, _ := json.Marshal(survivingFlow{Listener: "udp 10.0.0.1:53", Sender: []byte{2, 0}})
 	f.Add(flow.Key(), value)
 	f.Add("", []byte("null"))
 	f.Fuzz(func(t *testing.T, key string, value []byte) {

@@ -67,7 +67,7 @@ func TestWhoLeavesForANewFlow(t *testing.T) {
 		{"who waits for an answer stays", "1234", "", "", "ab", '5', 9, "cdab"},
 		{"also of his own", "1222", "", "", "b", '2', 2, "cdab"},
 	} {
-		w := &crowdOf{flows: flows{engineCounts: &flowCounts{}}, f: &frontend{}, waits: c.waits}
+		w := &crowdOf{engineCounts: &flowCounts{}, f: &frontend{}, waits: c.waits}
 		w.come(c.clients)
 		w.talk(c.talk)
 		for _, f := range c.used {
@@ -99,7 +99,7 @@ func TestWhichOneWayFlowLeaves(t *testing.T) {
 		{"a fast flood beside new sessions", func(i int32) bool { return i%20 == 0 }, size, size},
 	} {
 		for _, lacksPorts := range []bool{false, true} {
-			w := &crowdOf{flows: flows{engineCounts: &flowCounts{}}, f: &frontend{}}
+			w := &crowdOf{engineCounts: &flowCounts{}, f: &frontend{}}
 			for i := range int32(clients) {
 				if i >= size {
 					index, _ := w.evictionCandidate(w.ofService(w.f), [16]byte{1}, size, true, w)
@@ -125,7 +125,7 @@ func TestWhichOneWayFlowLeaves(t *testing.T) {
 }
 
 func TestAFlowWhoseServerKeepsSendingLeavesAfterTheIdleOnes(t *testing.T) {
-	w := &crowdOf{flows: flows{engineCounts: &flowCounts{}}, f: &frontend{}}
+	w := &crowdOf{engineCounts: &flowCounts{}, f: &frontend{}}
 	w.come("123")
 	for _, f := range "abca" {
 		w.noteReply(f - 'a')
@@ -136,7 +136,7 @@ func TestAFlowWhoseServerKeepsSendingLeavesAfterTheIdleOnes(t *testing.T) {
 }
 
 func TestANewFlowNeverEvictsItselfForAPort(t *testing.T) {
-	w := &crowdOf{flows: flows{engineCounts: &flowCounts{}}, f: &frontend{}}
+	w := &crowdOf{engineCounts: &flowCounts{}, f: &frontend{}}
 	w.come("12")
 	w.talk("a")
 	if index, ok := w.oldest(w, 1); index != 0 || !ok {

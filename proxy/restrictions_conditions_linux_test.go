@@ -14,11 +14,11 @@ import (
 )
 
 func unlessMethod(methods string) state.Clause {
-	return state.Clause{Unless: true, Condition: state.Condition{Methods: methods}}
+	return state.Clause{Unless: true, Methods: methods}
 }
 
 func agentIn(file string) state.Clause {
-	return state.Clause{Condition: state.Condition{Header: "User-Agent"}, File: file}
+	return state.Clause{Header: "User-Agent", File: file}
 }
 
 // conditionScenarios are the httpScenarios of `if` and `unless`, and of `auth bearer`.

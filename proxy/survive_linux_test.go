@@ -110,14 +110,14 @@ func (n *survivor) hold() {
 	must(n.t, err)
 	index := link.Attrs().Index
 	must(n.t, netlink.QdiscReplace(&netlink.GenericQdisc{
-		QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT}, QdiscType: "clsact",
+		LinkIndex: index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT, QdiscType: "clsact",
 	}))
 	n.path.SetInterfaces(map[netip.Addr]int{survivalVIP: index})
 	ingress, egress := n.path.Programs()
 	for parent, fd := range map[uint32]int{netlink.HANDLE_MIN_INGRESS: ingress, netlink.HANDLE_MIN_EGRESS: egress} {
 		must(n.t, netlink.FilterReplace(&netlink.BpfFilter{
-			FilterAttrs: netlink.FilterAttrs{LinkIndex: index, Parent: parent, Handle: 1, Priority: 1, Protocol: unix.ETH_P_ALL},
-			Fd:          fd, Name: "pen", DirectAction: true,
+			LinkIndex: index, Parent: parent, Handle: 1, Priority: 1, Protocol: unix.ETH_P_ALL,
+			Fd: fd, Name: "pen", DirectAction: true,
 		}))
 	}
 	n.Inherit()

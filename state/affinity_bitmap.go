@@ -1,5 +1,7 @@
 package state
 
+import "slices"
+
 import "math/bits"
 
 // bitmap is a set of affinity table slots that finds its lowest member in a few steps. The first slice
@@ -45,8 +47,8 @@ func (m bitmap) lowest() (uint32, bool) {
 		return 0, false
 	}
 	at := 0
-	for level := len(m) - 1; level >= 0; level-- {
-		at = at*64 + bits.TrailingZeros64(m[level][at])
+	for _, v := range slices.Backward(m) {
+		at = at*64 + bits.TrailingZeros64(v[at])
 	}
 	return uint32(at), true
 }

@@ -13,9 +13,9 @@ import (
 var appDiscovery = Discovery{Name: "app.test", Port: 80, First: 2, Last: 5, Soft: 9}
 
 func targetAt(slot int, ip string, since Time) SetTarget {
-	return SetTarget{Target: Target{
-		Discovery: "app.test", Slot: slot, Address: Address{Host: "app.test", IP: netip.MustParseAddr(ip)}, Port: 80, Weight: 1, Since: since,
-	}}
+	return SetTarget{
+		Discovery: "app.test", Slot: slot, Host: "app.test", IP: netip.MustParseAddr(ip), Port: 80, Weight: 1, Since: since,
+	}
 }
 
 func left(o SetTarget) SetTarget { o.Gone = true; return o }

@@ -118,10 +118,10 @@ var anyOp = rapid.OneOf(
 		r.When = rapid.SampledFrom([]Clause{
 			{},
 			{},
-			{Unless: true, Condition: Condition{Methods: "GET PUT"}},
-			{Unless: true, Condition: Condition{Methods: "PUT HEAD GET"}},
+			{Unless: true, Methods: "GET PUT"},
+			{Unless: true, Methods: "PUT HEAD GET"},
 			{Client: "office"},
-			{Condition: Condition{Header: "Via"}, File: "/texts"},
+			{Header: "Via", File: "/texts"},
 		}).Draw(t, "clause")
 		return SetRestriction{Rule: r, Remove: rapid.Bool().Draw(t, "remove")}
 	}),

@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -39,8 +40,8 @@ func (c Command) request() (RequestID, bool) {
 
 // requestResult returns what became of a request that is remembered.
 func (v *View) requestResult(id RequestID) (Result, bool) {
-	for i := len(v.requests) - 1; i >= 0; i-- {
-		if o := v.requests[i]; o.id == id {
+	for _, o := range slices.Backward(v.requests) {
+		if o.id == id {
 			r := Result{Index: o.index}
 			if o.err != "" {
 				r.Err = errors.New(o.err)

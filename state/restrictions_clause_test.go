@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-func ifMethod(methods string) Clause { return Clause{Condition: Condition{Methods: methods}} }
+func ifMethod(methods string) Clause { return Clause{Methods: methods} }
 
 func unlessMethod(methods string) Clause {
-	return Clause{Unless: true, Condition: Condition{Methods: methods}}
+	return Clause{Unless: true, Methods: methods}
 }
 
 func TestConditionIsPartOfTheSubject(t *testing.T) {
@@ -117,7 +117,7 @@ func TestOnlyAListThatRefusesUnlistedClientsIsAnAllowList(t *testing.T) {
 		{[]ACLEntry{permit, deny4, deny6}, true},
 		{[]ACLEntry{deny, entry(true, "0.0.0.0", "0.0.0.0")}, false},
 	} {
-		v := &View{Named: []NamedACL{{Name: "a", ACL: ACL{Entries: c.entries}}}}
+		v := &View{Named: []NamedACL{{Name: "a", Entries: c.entries}}}
 		if got := v.IsAllowList(List{Name: "a"}); got != c.want {
 			t.Errorf("%v: got %v, want %v", c.entries, got, c.want)
 		}

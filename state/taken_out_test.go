@@ -76,7 +76,7 @@ func TestOutStaysWithTheName(t *testing.T) {
 	if got := m.View().Service("").Servers[0]; got.OutUntil != 3_700_000 || got.IP != netip.MustParseAddr("10.0.0.9") {
 		t.Errorf("moved: out until %d at %v", got.OutUntil, got.IP)
 	}
-	m.Apply(Command{Ops: []Op{SetServer{"", 0, FieldAddress, Server{Address: Address{Host: "other", IP: netip.MustParseAddr("10.0.0.8")}}}}})
+	m.Apply(Command{Ops: []Op{SetServer{"", 0, FieldAddress, Server{Host: "other", IP: netip.MustParseAddr("10.0.0.8")}}}})
 	if got := m.View().Service("").Servers[0]; got.OutUntil != 0 {
 		t.Errorf("another server: out until %d", got.OutUntil)
 	}

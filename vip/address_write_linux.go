@@ -26,7 +26,7 @@ func replaceAddress(k kernelAddr, on link, valid time.Duration) error {
 		req.AddData(nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)))
 	}
 	req.AddData(nl.NewRtAttr(ifaProto, []byte{proto}))
-	info := nl.IfaCacheInfo{IfaCacheinfo: unix.IfaCacheinfo{Valid: uint32(valid / time.Second)}}
+	info := nl.IfaCacheInfo{Valid: uint32(valid / time.Second)}
 	req.AddData(nl.NewRtAttr(unix.IFA_CACHEINFO, info.Serialize()))
 	if _, err := req.Execute(unix.NETLINK_ROUTE, 0); err != nil {
 		return fmt.Errorf("add %v to %s: %w", addr, on.Name, err)

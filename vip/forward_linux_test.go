@@ -335,7 +335,7 @@ func TestICMPErrorsReachTheDrainingNode(t *testing.T) {
 // addSegment gives the lab a second bridge, 10.7.0.0/24, and the nodes an eth1 on it.
 func (l *lab) addSegment(hosts ...*host) {
 	t := l.t
-	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br1", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 1, 1}}}
+	bridge := &netlink.Bridge{Name: "br1", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 1, 1}}
 	must(t, l.nl.LinkAdd(bridge))
 	configure(t, l.nl, bridge, netip.MustParsePrefix("10.7.0.1/24"))
 	for i, h := range hosts {
@@ -347,7 +347,7 @@ func (h *host) plugSecond(n int) {
 	t, l := h.t, h.lab
 	bridge, err := l.nl.LinkByName("br1")
 	must(t, err)
-	port := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: fmt.Sprint("second", n), MasterIndex: bridge.Attrs().Index}, PeerName: "eth1", PeerNamespace: netlink.NsPid(h.cmd.Process.Pid)}
+	port := &netlink.Veth{Name: fmt.Sprint("second", n), MasterIndex: bridge.Attrs().Index, PeerName: "eth1", PeerNamespace: netlink.NsPid(h.cmd.Process.Pid)}
 	must(t, l.nl.LinkAdd(port))
 	must(t, l.nl.LinkSetUp(port))
 	configure(t, h.nl, h.link("eth1"), netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 7, 0, byte(n)}), 24))
@@ -505,7 +505,7 @@ func TestSockets(t *testing.T) {
 	s := a.serve()
 	var want []Socket
 	for _, addr := range drainAddrs {
-		want = append(want, Socket{Flow: inet.Flow{Local: netip.AddrPortFrom(addr, servicePort)}}, Socket{Flow: s.connect(addr).flow()})
+		want = append(want, Socket{Local: netip.AddrPortFrom(addr, servicePort)}, Socket{Flow: s.connect(addr).flow()})
 	}
 	s.connect(netip.MustParseAddr("10.9.0.11")) // not a virtual address
 	s.connect(drainAddrs[0]).server.Close()     // has delivered everything
@@ -535,9 +535,9 @@ func TestSockets(t *testing.T) {
 		unix.Connect(fd, &unix.SockaddrInet4{Addr: here4.Addr().As4(), Port: 80})
 	})
 	for _, local := range []string{"10.9.0.100:4", "10.9.0.101:4", "[fd00:9::100]:6", "10.9.0.101:101"} {
-		want = append(want, Socket{Flow: inet.Flow{Local: netip.MustParseAddrPort(local)}})
+		want = append(want, Socket{Local: netip.MustParseAddrPort(local)})
 	}
-	want = append(want, Socket{Flow: inet.Flow{Local: netip.MustParseAddrPort("10.5.0.1:555"), Remote: netip.MustParseAddrPort("10.9.0.1:80")}})
+	want = append(want, Socket{Local: netip.MustParseAddrPort("10.5.0.1:555"), Remote: netip.MustParseAddrPort("10.9.0.1:80")})
 
 	var diff string
 	defer func() {

@@ -47,7 +47,7 @@ func listHostRoutes() map[int][]Address {
 		messages, _, _ := dump(func() *nl.NetlinkRequest { // errors are ignored: the kernel may lack IPv6
 			req := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
 			req.Sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: s}
-			req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: family, Protocol: proto}})
+			req.AddData(&nl.RtMsg{Family: family, Protocol: proto})
 			return req
 		}, unix.RTM_NEWROUTE)
 		for _, m := range ofFamily(family, messages) {

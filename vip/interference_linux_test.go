@@ -183,7 +183,7 @@ func TestInterfaceMadeAgain(t *testing.T) {
 	must(t, l.nl.LinkDel(a.port)) // the pair goes, with all addresses
 	a.until("lost", func(s State) bool { return !s.Held })
 	eventually(t, "said", func() bool { return a.log.has("no interface eth0 for 10.9.0.100") })
-	port := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "port11", MasterIndex: l.br.Attrs().Index}, PeerName: "eth0", PeerNamespace: netlink.NsPid(a.cmd.Process.Pid)}
+	port := &netlink.Veth{Name: "port11", MasterIndex: l.br.Attrs().Index, PeerName: "eth0", PeerNamespace: netlink.NsPid(a.cmd.Process.Pid)}
 	must(t, l.nl.LinkAdd(port))
 	again, err := l.nl.LinkByName("port11")
 	must(t, err)

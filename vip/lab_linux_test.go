@@ -356,7 +356,7 @@ func newLab(t *testing.T) *lab {
 	must(t, err)
 	t.Cleanup(nl.Close)
 	l.nl = nl
-	must(t, nl.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}}))
+	must(t, nl.LinkAdd(&netlink.Bridge{Name: "br0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}))
 	l.br, err = nl.LinkByName("br0")
 	must(t, err)
 	configure(t, nl, l.br, here4, here6)
@@ -460,7 +460,7 @@ func (l *lab) hostOf(n int, attr *syscall.SysProcAttr) *host {
 	lo, err := h.nl.LinkByName("lo")
 	must(t, err)
 	must(t, h.nl.LinkSetUp(lo))
-	port := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: fmt.Sprint("port", n), MasterIndex: l.br.Attrs().Index}, PeerName: "eth0", PeerNamespace: netlink.NsPid(h.cmd.Process.Pid)}
+	port := &netlink.Veth{Name: fmt.Sprint("port", n), MasterIndex: l.br.Attrs().Index, PeerName: "eth0", PeerNamespace: netlink.NsPid(h.cmd.Process.Pid)}
 	must(t, l.nl.LinkAdd(port))
 	h.port, err = l.nl.LinkByName(port.Name)
 	must(t, err)
@@ -594,7 +594,7 @@ func (h *host) guards() []int {
 	var found []int
 	for _, file := range children {
 		b, _ := os.ReadFile(file)
-		for _, f := range strings.Fields(string(b)) {
+		for f := range strings.FieldsSeq(string(b)) {
 			pid, _ := strconv.Atoi(f)
 			found = append(found, pid)
 		}

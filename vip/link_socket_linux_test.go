@@ -45,7 +45,7 @@ func TestClaimsInOtherVLANsAreNotHeard(t *testing.T) {
 	cl := l.listen(own)
 	cl.answersAfter(t, a, own, time.Now()) // the switch forwards
 	// The kernel passes a macvlan's frames up as it does a VLAN's, and more kernels have it.
-	upper := &netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Name: "upper", ParentIndex: a.link("eth0").Attrs().Index}}
+	upper := &netlink.Macvlan{Name: "upper", ParentIndex: a.link("eth0").Attrs().Index}
 	must(t, a.nl.LinkAdd(upper))
 	must(t, a.nl.LinkSetUp(upper))
 	upperMAC := a.link("upper").Attrs().HardwareAddr

@@ -10,7 +10,7 @@ import (
 
 func TestLocateFindsContainers(t *testing.T) {
 	a := newLab(t).host(11)
-	must(t, a.nl.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "containers"}}))
+	must(t, a.nl.LinkAdd(&netlink.Bridge{Name: "containers"}))
 	bridge, subnet := a.link("containers"), netip.MustParsePrefix("172.17.0.1/16")
 	must(t, a.nl.LinkSetUp(bridge))
 	must(t, a.nl.AddrAdd(bridge, &netlink.Addr{IPNet: ipNet(subnet)}))

@@ -100,7 +100,7 @@ func (l *socketList) addListener(bound netip.AddrPort, v6Only bool) {
 		covers := on == a || (on.IsUnspecified() && (on.Is4() == a.Is4() || (on.Is6() && !v6Only)))
 		if local := netip.AddrPortFrom(a, bound.Port()); covers && !l.listeners[local] {
 			l.listeners[local] = true
-			l.all = append(l.all, Socket{Flow: inet.Flow{Local: local}})
+			l.all = append(l.all, Socket{Local: local})
 		}
 	}
 }

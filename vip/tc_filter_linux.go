@@ -25,7 +25,7 @@ func hooksOf(index int) [2]filterHook {
 }
 
 func device(index int) netlink.Link {
-	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
+	return &netlink.Device{Index: index}
 }
 
 // list returns the tc filters at the hook; none if the interface or its qdisc is missing.
@@ -117,11 +117,11 @@ const clsact = "clsact"
 // other programs may have come to use it. A qdisc of the kind ingress in its place is an error: it
 // would accept the egress filter, and run it at ingress.
 func ensureClsact(index int) error {
-	err := netlink.QdiscAdd(&netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{
+	err := netlink.QdiscAdd(&netlink.Clsact{
 		LinkIndex: index,
 		Handle:    netlink.MakeHandle(0xffff, 0),
 		Parent:    netlink.HANDLE_CLSACT,
-	}})
+	})
 	if err == nil {
 		return nil
 	}

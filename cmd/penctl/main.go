@@ -190,7 +190,7 @@ type request struct {
 }
 
 func parse(args []string, preset string) (*request, error) {
-	r := &request{Client: control.Client{Notices: new(notice.List)}}
+	r := &request{Notices: new(notice.List)}
 	// The token is not an option, which would show in ps. It is often the contents of a file.
 	r.Token = strings.TrimSpace(plaintext.Of([]byte(os.Getenv("PENCTL_TOKEN"))))
 	flags := flag.NewFlagSet("penctl", flag.ContinueOnError)

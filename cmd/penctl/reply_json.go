@@ -302,7 +302,7 @@ func connection(reply string) (any, bool) {
 // mode reads "no hash roundrobin ...".
 func mode(reply string) (any, bool) {
 	o, on := object{}, true
-	for _, w := range strings.Fields(reply) {
+	for w := range strings.FieldsSeq(reply) {
 		if w == "no" {
 			on = false
 			continue

@@ -68,7 +68,7 @@ func banOps(s *Statement, _ *environment) ([]state.Op, error) {
 }
 
 func unbanOps(s *Statement, e *environment) ([]state.Op, error) {
-	o := state.SetBan{Ban: state.Ban{Prefix: s.BanPrefix()}, Now: state.At(time.Now())}
+	o := state.SetBan{Prefix: s.BanPrefix(), Now: state.At(time.Now())}
 	err := fmt.Errorf("%s is not banned; see penctl bans", o.Clients())
 	for _, b := range e.view.Bans(o.Now) {
 		if b.Prefix == o.Prefix {

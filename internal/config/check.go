@@ -180,7 +180,7 @@ func (f Finding) Err() error { return f.asError(f.What) }
 
 func (f Finding) asError(what string) *Error {
 	return &Error{
-		Pos:  Pos{File: f.File, Line: f.Line, Column: f.Column},
+		File: f.File, Line: f.Line, Column: f.Column,
 		What: what,
 		Want: f.Expected,
 		Hint: f.Hint,

@@ -126,7 +126,7 @@ func (c *checks) divertSkipsRoutes(at position, from, to *state.Service) {
 	if !hasOwnRoutes(to, from) {
 		return
 	}
-	everything := parsedRoute{Route: state.Route{To: to.Name}, pattern: "*"}
+	everything := parsedRoute{To: to.Name, pattern: "*"}
 	everything.name, everything.path = everything.Split(everything.pattern)
 	if skip := c.worstSkip(from, []parsedRoute{everything}, to); skip != nil {
 		c.reportf(skip.guards, at, "%s skips route %s of service %s, since a request moves only once: add `route %s %v` here",

@@ -174,7 +174,7 @@ func (a *arguments) positionals() {
 // checkServer warns about a server argument with malformed fields.
 func (a *arguments) checkServer(from, text string) {
 	spec, err := parseServerStrictly(text)
-	e := &Error{Pos: Pos{File: from}}
+	e := &Error{File: from}
 	if err != nil {
 		loose, _ := ParseServer(text)
 		e.What = fmt.Sprintf("%v; it counts as %s", err, loose)

@@ -55,7 +55,7 @@ func TestEveryWordOfTheOriginalIsKnown(t *testing.T) {
 		ssl_client_renegotiation_interval ssl_ocsp_response ssl_option ssl_sni_path status stubborn tarpit_acl tcp_fastclose
 		tcp_nodelay timeout tracking transparent web_stats weight write`
 	names := map[string]bool{}
-	for _, name := range strings.Fields(original) {
+	for name := range strings.FieldsSeq(original) {
 		names[name] = true
 		if k := Lookup(name); k == nil {
 			t.Errorf("%s is not known", name)
@@ -92,7 +92,7 @@ func TestHelp(t *testing.T) {
 		text += entry + "\n"
 	}
 	golden(t, "help.txt", text+Usage())
-	for _, line := range strings.Split(Help("")+Usage(), "\n") {
+	for line := range strings.SplitSeq(Help("")+Usage(), "\n") {
 		if len(line) > 120 {
 			t.Errorf("long line %q", line)
 		}

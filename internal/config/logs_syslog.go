@@ -45,7 +45,7 @@ func checkAccessLog(s *Statement) *Error {
 		receiver := s.Args[1]
 		if _, _, ok := SyslogReceiver(LogToSyslog + " " + receiver.Text); !ok {
 			what := fmt.Sprintf("%q for access_log syslog", receiver.Text)
-			return &Error{Pos: Pos{Column: receiver.Column}, What: what, Want: syslogForm + " (an IPv6 address in brackets)"}
+			return &Error{Column: receiver.Column, What: what, Want: syslogForm + " (an IPv6 address in brackets)"}
 		}
 	}
 	if len(s.Args) <= allowed {
@@ -53,7 +53,7 @@ func checkAccessLog(s *Statement) *Error {
 	}
 	extra := s.Args[allowed]
 	what := fmt.Sprintf("unexpected argument %q for access_log", extra.Text)
-	return &Error{Pos: Pos{Column: extra.Column}, What: what, Want: "the end of the line"}
+	return &Error{Column: extra.Column, What: what, Want: "the end of the line"}
 }
 
 // fileLikeReceiver matches NAME:DIGITS, also after a scheme or nginx's prefix. A name with a directory is

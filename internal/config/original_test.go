@@ -196,7 +196,7 @@ func TestMistypedCommandsChangeNothing(t *testing.T) {
 	s := newSession(t)
 	s.ask("server 0 address 127.0.0.1 port 9 max 5 weight 2")
 	before := s.m.View()
-	for _, line := range strings.Split(`blacklist abc
+	for line := range strings.SplitSeq(`blacklist abc
 blacklist 12x 13
 blacklist 99999999999
 no

@@ -93,7 +93,7 @@ func TestFishCompletes(t *testing.T) {
 	for _, c := range completions {
 		out := shell(t, "fish", `source $argv[1]; complete -C '`+c.words+`'`)
 		var got []string
-		for _, line := range strings.Split(out, "\n") {
+		for line := range strings.SplitSeq(out, "\n") {
 			word, _, _ := strings.Cut(line, "\t")
 			got = append(got, word)
 		}

@@ -83,7 +83,7 @@ func TestDoubtsOfOptions(t *testing.T) {
 		{"-x 600 -T 0 -b -1 80 10.0.1.1:80:1:2:3:4", "", ""},
 	} {
 		var args []string
-		for _, a := range strings.Fields(c.args) {
+		for a := range strings.FieldsSeq(c.args) {
 			if command, ok := strings.CutPrefix(a, "-O="); ok {
 				args, a = append(args, "-O"), command
 			}

@@ -115,9 +115,9 @@ func TestCheckLooksWithTheEyesOfTheUser(t *testing.T) {
 // The file is the same on all nodes, so the address of any of them stands for each one's own.
 func TestTheAddressOfAPeerIsEachNodesOwn(t *testing.T) {
 	peer := func(a string) config.Peer { return config.Peer{Addr: netip.MustParseAddrPort(a)} }
-	l := &config.Local{Membership: config.Membership{
+	l := &config.Local{
 		Cluster: "shop", Peers: []config.Peer{peer("10.0.0.11:7950"), peer("10.0.0.12:7950"), peer("[2001:db8::13]:7950")},
-	}}
+	}
 	l.Self = l.Peers[0].Addr
 	for text, want := range map[string]string{
 		"10.0.0.12:9100":    "10.0.0.11:9100",

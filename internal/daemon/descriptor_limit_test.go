@@ -97,7 +97,7 @@ func TestFurtherPortsNeedDescriptors(t *testing.T) {
 	}{
 		{"*:21", state.TCP, 500, 1000}, {"21", state.TCP, 500, 2000}, {"21", state.UDP, 500, 2000 * loops}, {"21", state.TCP, 900, 2000},
 	} {
-		s := &state.Service{Settings: state.Settings{Listen: state.Listen{Text: c.listen}, Protocol: c.protocol, ConnMax: c.connMax}}
+		s := &state.Service{Listen: state.Listen{Text: c.listen}, Protocol: c.protocol, ConnMax: c.connMax}
 		s.FurtherPorts, _ = state.ParsePorts("1001-2000")
 		v := &state.View{Services: []*state.Service{s}}
 		enough := files(filesFor(c.connMax) + c.sockets)

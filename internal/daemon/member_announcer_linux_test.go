@@ -20,7 +20,7 @@ func TestAnAddressIsEnoughToStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		file := startFile{StartFile: config.StartFile{Statements: statements}}
+		file := startFile{Statements: statements}
 		if _, got := peekSettings(&config.CommandLine{}, file); got != want {
 			t.Errorf("%q: something to do: %v, want %v", text, got, want)
 		}

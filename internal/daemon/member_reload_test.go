@@ -59,7 +59,7 @@ func TestAListComesWithItsRule(t *testing.T) {
 // What counts from the next start is not taken over by a reload, and a mistake in it
 // would be found when the node does not come back.
 func TestRefusedLater(t *testing.T) {
-	l := &config.Local{Membership: config.Membership{Cluster: "shop", ClusterKey: "/nonexistent/key", Notify: "/nonexistent/notify"}}
+	l := &config.Local{Cluster: "shop", ClusterKey: "/nonexistent/key", Notify: "/nonexistent/notify"}
 	got := thisMachine(t.Context()).NextStart(l, []string{"notify", "timing"})
 	want := []string{"notify: the next start would refuse that: notify: stat /nonexistent/notify: no such file or directory"}
 	if !slices.Equal(got, want) {

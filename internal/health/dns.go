@@ -32,7 +32,7 @@ func (d dns) talk(_ context.Context, c *conn, _ *Server) error {
 
 func (d dns) question(id uint16) ([]byte, error) {
 	m := dnsmessage.Message{
-		Header:    dnsmessage.Header{ID: id, RecursionDesired: true},
+		ID: id, RecursionDesired: true,
 		Questions: []dnsmessage.Question{{Name: d.name, Type: dnsmessage.TypeA, Class: dnsmessage.ClassINET}},
 	}
 	return m.Pack()

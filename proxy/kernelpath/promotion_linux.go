@@ -66,7 +66,7 @@ func (p *Path) Promote(client, server int) *Promotion {
 	return &Promotion{
 		path: p,
 		id:   rand.Uint64(),
-		ends: [2]end{{socket: socket{fd: client}}, {socket: socket{fd: server}}},
+		ends: [2]end{{fd: client}, {fd: server}},
 	}
 }
 

@@ -79,7 +79,7 @@ func TestServed(t *testing.T) {
 		"it went away meanwhile":     {missed: miss(1, 400), outages: []outage{hung}},
 		"it is back":                 {missed: miss(1, 1600), outages: []outage{hung}, want: "client 1 of web1"},
 		"another server is away":     {missed: miss(2, 600), outages: []outage{hung}, want: "client 2 of web2"},
-		"all servers are away":       {missed: miss(2, 600), outages: []outage{{span: span{from: at(500)}}}},
+		"all servers are away":       {missed: miss(2, 600), outages: []outage{{from: at(500)}}},
 		"a client that nobody knows": {missed: miss(3, 600)},
 		"nobody had the address":     {missed: miss(1, 600), answers: []lab.Answer{row(610, 620)}, void: 1},
 		"the observer slept":         {missed: miss(1, 600), stalls: []lab.Stall{{At: at(900), By: 300 * ms}}, void: 1},

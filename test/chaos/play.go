@@ -337,9 +337,9 @@ func (p *play) roles() [4]int {
 // owner is the node that answers for the address; -1: none does.
 func (p *play) owner() int {
 	s := p.watch.Sight(time.Now().Add(-300*ms), time.Now())
-	for i := len(s.Answers) - 1; i >= 0; i-- {
+	for _, a := range slices.Backward(s.Answers) {
 		for n, node := range p.Nodes {
-			if a := s.Answers[i]; len(a.Nodes) > 0 && a.Nodes[0] == node.Name {
+			if len(a.Nodes) > 0 && a.Nodes[0] == node.Name {
 				return n
 			}
 		}

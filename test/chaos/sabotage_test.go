@@ -64,7 +64,7 @@ func secondHolder(p *play, _ strike, _ int) (func() error, error) {
 
 // ignoredCheck records an illness of the holder's program that the program does not have.
 func ignoredCheck(p *play, _ strike, _ int) (func() error, error) {
-	ill := &illness{span: span{from: time.Now().Add(-trackBound)}, node: p.Nodes[p.roles()[holder]].Name}
+	ill := &illness{from: time.Now().Add(-trackBound), node: p.Nodes[p.roles()[holder]].Name}
 	p.world.note(func() { p.world.illnesses = append(p.world.illnesses, ill) })
 	return func() error { p.world.note(func() { ill.to = time.Now() }); return nil }, nil
 }

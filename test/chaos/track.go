@@ -78,7 +78,7 @@ func (p *play) sicken(n int, how ailment) (cure func()) {
 	w, m := p.world, &p.world.nodes[n]
 	w.note(func() {
 		if m.causes++; m.causes == 1 {
-			m.ill = &illness{span: span{from: time.Now()}, node: p.Nodes[n].Name, how: how, over: make(chan struct{})}
+			m.ill = &illness{from: time.Now(), node: p.Nodes[n].Name, how: how, over: make(chan struct{})}
 			w.illnesses = append(w.illnesses, m.ill)
 		}
 		if w.keeper == n {

@@ -188,10 +188,8 @@ func (w *world) joins(n int, party []int) bool {
 
 func (w *world) cut(from, to int) bool {
 	for _, ways := range w.cuts {
-		for _, c := range ways {
-			if c == (way{from, to}) {
-				return true
-			}
+		if slices.Contains(ways, (way{from, to})) {
+			return true
 		}
 	}
 	return false

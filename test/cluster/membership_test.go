@@ -31,7 +31,7 @@ func boxes(t *testing.T, nodes int, peers string, more ...string) *suite {
 func (s *suite) list(t testing.TB, peers string, nodes ...*lab.Node) {
 	t.Helper()
 	var all []string
-	for _, p := range strings.Fields(peers) {
+	for p := range strings.FieldsSeq(peers) {
 		all = append(all, "10.0.0."+p)
 	}
 	lines := strings.Split(s.Config, "\n")

@@ -100,7 +100,7 @@ func show(ctx context.Context, out io.Writer, bin string, page *net.TCPListener)
 	}
 	defer server.Close()
 	d := demo{
-		cluster: cluster{Lab: l, bin: bin, pens: map[*lab.Node]*lab.Process{}},
+		Lab: l, bin: bin, pens: map[*lab.Node]*lab.Process{},
 		out:     out,
 		survive: !inUserNamespace(),
 	}

@@ -56,7 +56,7 @@ func TestEveryCommandIsTried(t *testing.T) {
 		must(t, err)
 		tests = append(tests, text...)
 	}
-	for _, line := range strings.Split(strings.Join(blocks(t, manual(t), "sh"), ""), "\n") {
+	for line := range strings.SplitSeq(strings.Join(blocks(t, manual(t), "sh"), ""), "\n") {
 		if line = strings.TrimSuffix(line, " &&"); strings.HasPrefix(line, "pen") && !strings.Contains(string(tests), line+"\"") {
 			t.Errorf("%q is tried by nothing", line)
 		}

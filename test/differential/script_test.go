@@ -148,7 +148,7 @@ func lines(mark byte, text string) []string {
 	}
 	text, whole := strings.CutSuffix(text, "\n")
 	var out []string
-	for _, l := range strings.Split(text, "\n") {
+	for l := range strings.SplitSeq(text, "\n") {
 		out = append(out, string(mark)+l)
 	}
 	if !whole {

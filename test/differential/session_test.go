@@ -190,7 +190,7 @@ func init() {
 }
 
 func (x *session) startBackends(args string) (string, error) {
-	for _, name := range strings.Fields(args) {
+	for name := range strings.FieldsSeq(args) {
 		addr := x.backendAddr(name[:1])
 		if n, at, ok := strings.Cut(name, "="); ok {
 			name, addr = n, at
@@ -203,7 +203,7 @@ func (x *session) startBackends(args string) (string, error) {
 // each makes a verb of something that is done to servers.
 func each(do func(*rig.Backend)) verb {
 	return func(x *session, args string) (string, error) {
-		for _, name := range strings.Fields(args) {
+		for name := range strings.FieldsSeq(args) {
 			do(x.backends[name])
 		}
 		return "", nil
@@ -524,7 +524,7 @@ func (x *session) gone(name string) (string, error) {
 
 func (x *session) conns(args string) (string, error) {
 	var out []string
-	for _, name := range strings.Fields(args) {
+	for name := range strings.FieldsSeq(args) {
 		out = append(out, strconv.Itoa(x.backends[name].Open()))
 	}
 	return strings.Join(out, " ") + "\n", nil

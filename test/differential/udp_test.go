@@ -15,7 +15,7 @@ import (
 
 // answerers starts servers that answer datagrams with their name and what came.
 func (x *session) answerers(args string) (string, error) {
-	for _, name := range strings.Fields(args) {
+	for name := range strings.FieldsSeq(args) {
 		c, err := net.ListenPacket("udp", x.backendAddr(name))
 		if err != nil {
 			return "", err
@@ -41,7 +41,7 @@ func (x *session) answerers(args string) (string, error) {
 
 // deaf closes their ports.
 func (x *session) deaf(args string) (string, error) {
-	for _, name := range strings.Fields(args) {
+	for name := range strings.FieldsSeq(args) {
 		x.stopListening[name]()
 	}
 	return "", nil
@@ -52,7 +52,7 @@ func (x *session) deaf(args string) (string, error) {
 // original ends a flow whose client can not be reached.
 func (x *session) ask(args string) (string, error) {
 	var names []string
-	for _, client := range strings.Fields(args) {
+	for client := range strings.FieldsSeq(args) {
 		client, text, said := strings.Cut(client, "=")
 		if !said {
 			text = "hi"

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
 
@@ -120,9 +121,9 @@ func isVIP(m *syscall.NetlinkMessage) bool {
 func (w *Watch) addressed(c addressChange) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for i := len(w.addresses) - 1; i >= 0; i-- {
-		if w.addresses[i].node == c.node {
-			if w.addresses[i].has == c.has {
+	for _, v := range slices.Backward(w.addresses) {
+		if v.node == c.node {
+			if v.has == c.has {
 				return
 			}
 			break

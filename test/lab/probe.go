@@ -139,7 +139,7 @@ func (p *prober) tick() {
 }
 
 func (p *prober) begin(now time.Duration) {
-	f := &flight{probe: probe{start: now, client: uint8(p.next), server: -1, node: -1}, fd: -1}
+	f := &flight{start: now, client: uint8(p.next), server: -1, node: -1, fd: -1}
 	p.next = (p.next + 1) % p.clients
 	p.flights = append(p.flights, f)
 	switch err := p.connect(f); {

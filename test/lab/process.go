@@ -121,7 +121,7 @@ func (p *Process) Guard() (pid int) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.Pid))
 	for _, list := range lists {
 		text, _ := os.ReadFile(list)
-		for _, field := range strings.Fields(string(text)) {
+		for field := range strings.FieldsSeq(string(text)) {
 			line, _ := os.ReadFile("/proc/" + field + "/cmdline")
 			if name, _, _ := bytes.Cut(line, []byte{0}); string(name) == guardName {
 				pid, _ = strconv.Atoi(field)

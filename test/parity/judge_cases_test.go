@@ -39,7 +39,7 @@ func TestJudge(t *testing.T) {
 				p.status[round][0] = c.status
 			}
 		}
-		who := &client{habit: habit{session: c.session}}
+		who := &client{session: c.session}
 		first := &message{link: &link{client: who, opened: before, ended: rounds}, sent: before, arrived: before, done: true}
 		m := &message{link: first.link, before: first, sent: now, arrived: now, server: c.server, done: c.server != nowhere}
 		if !c.session {
@@ -90,7 +90,7 @@ func TestJudgeAllowsOneMoveAfterServersWereDeadTogether(t *testing.T) {
 				p.status[o.from+i][o.server].fault = dead
 			}
 		}
-		flow := &link{client: &client{habit: habit{session: true, deaf: c.deaf}}, ended: rounds}
+		flow := &link{client: &client{session: true, deaf: c.deaf}, ended: rounds}
 		var m *message
 		for _, a := range c.arrivals {
 			via := netip.AddrPortFrom(netip.IPv4Unspecified(), uint16(a.round))

@@ -32,7 +32,7 @@ addAction(AllRule(), LuaAction(function(dq) return DNSAction.Spoof, dq.remoteadd
 func lookUp(t *testing.T, from, server string) string {
 	t.Helper()
 	query := dnsmessage.Message{
-		Header:    dnsmessage.Header{ID: 7, RecursionDesired: true},
+		ID: 7, RecursionDesired: true,
 		Questions: []dnsmessage.Question{{Name: dnsmessage.MustNewName("who.example."), Type: dnsmessage.TypeA, Class: dnsmessage.ClassINET}},
 	}
 	b, err := query.Pack()

@@ -27,7 +27,7 @@ func printChanged(out io.Writer, base string) error {
 		return err
 	}
 	changed := map[string][]string{} // by directory
-	for _, file := range strings.Fields(modified + untracked) {
+	for file := range strings.FieldsSeq(modified + untracked) {
 		now, err := os.ReadFile(file)
 		if err != nil {
 			return err

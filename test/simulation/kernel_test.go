@@ -129,10 +129,10 @@ func (arpKernel) Delays() holder.Delays {
 func (k arpKernel) Sockets() (all []vip.Socket, _ error) {
 	defer k.site.lock()()
 	for c := range k.streams {
-		all = append(all, vip.Socket{Flow: inet.Flow{Local: c.local, Remote: c.remote}})
+		all = append(all, vip.Socket{Local: c.local, Remote: c.remote})
 	}
 	for at := range k.tcp {
-		all = append(all, vip.Socket{Flow: inet.Flow{Local: at}})
+		all = append(all, vip.Socket{Local: at})
 	}
 	return slices.DeleteFunc(all, func(s vip.Socket) bool { return !k.has(s.Local.Addr()) }), nil
 }

@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -331,9 +332,7 @@ func (s *server) serveGRPC(l *link, in *bufio.Reader) {
 			return
 		}
 		status, fields := s.answer(c, run)
-		for name, values := range fields {
-			w.Header()[name] = values
-		}
+		maps.Copy(w.Header(), fields)
 		w.WriteHeader(status)
 		if body := c.responseBody(); c.fault == short {
 			w.Write(body[:len(body)/2])

@@ -46,11 +46,11 @@ func TestRaftByIdentity(t *testing.T) {
 		}()
 		at := raft.ServerAddress(memnet.Addr(1).String())
 		vote := func(of ident.ID, by ident.ID) error {
-			q := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(by.String())}, Term: 3}
+			q := &raft.RequestVoteRequest{ID: []byte(by.String()), Term: 3}
 			return ends[0].RequestVote(raft.ServerID(of.String()), at, q, &raft.RequestVoteResponse{})
 		}
 		beat := func(of ident.ID, by ident.ID) error {
-			q := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: []byte(by.String()), Addr: []byte(memnet.Addr(0).String())}, Term: 3}
+			q := &raft.AppendEntriesRequest{ID: []byte(by.String()), Addr: []byte(memnet.Addr(0).String()), Term: 3}
 			return ends[0].AppendEntries(raft.ServerID(of.String()), at, q, &raft.AppendEntriesResponse{})
 		}
 		wiped := ident.ID{9} // was at that address before

@@ -18,7 +18,7 @@ func at(seconds float64) time.Time { return start.Add(time.Duration(seconds * fl
 // held returns a tenure of the node whose id begins with that digit.
 func held(node byte, term uint64, from, until float64) Tenure {
 	return Tenure{
-		Key:    Key{Node: ident.ID{node << 4}, Number: uint64(from * 1000)},
+		Node: ident.ID{node << 4}, Number: uint64(from * 1000),
 		Term:   term,
 		Began:  at(from),
 		Length: at(until).Sub(at(from)),

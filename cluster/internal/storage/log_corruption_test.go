@@ -250,7 +250,7 @@ func FuzzSegment(f *testing.F) {
 }
 
 func FuzzLogMeta(f *testing.F) {
-	b, err := logState{PersistentState: types.PersistentState{NextSegmentID: 2, Segments: []types.SegmentInfo{{ID: 1, BaseIndex: 1}}}, Closed: 7}.encode()
+	b, err := logState{NextSegmentID: 2, Segments: []types.SegmentInfo{{ID: 1, BaseIndex: 1}}, Closed: 7}.encode()
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -197,9 +198,7 @@ func (m *logMeta) SetStable(key, v []byte) error {
 	defer m.mu.Unlock()
 	l := m.data
 	l.Stable = map[string][]byte{}
-	for k, old := range m.data.Stable {
-		l.Stable[k] = old
-	}
+	maps.Copy(l.Stable, m.data.Stable)
 	l.Stable[string(key)] = v
 	if v == nil {
 		delete(l.Stable, string(key))

@@ -186,8 +186,8 @@ func TestBestAvoidsAServiceFaultThatIsNoCauseYet(t *testing.T) {
 	s := Situation{
 		Self: Leader{Fitness: Fitness{Capacity: all, Cause: Degraded, ServiceFaults: 1}, Holding: true},
 		Others: []Node{
-			{ID: "expired", Fitness: Fitness{Capacity: all, ServiceFaults: 1}, Voter: true, Alive: true},
-			{ID: "valid", Fitness: Fitness{Capacity: all}, Voter: true, Alive: true, Lagging: true},
+			{ID: "expired", Capacity: all, ServiceFaults: 1, Voter: true, Alive: true},
+			{ID: "valid", Capacity: all, Voter: true, Alive: true, Lagging: true},
 		},
 	}
 	if got := s.Decide().To; got != "valid" {

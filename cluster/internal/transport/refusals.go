@@ -186,7 +186,7 @@ func (r *refusals) entry(k refusalKey, now time.Time) *refusalEntry {
 	if n >= refusalsMax {
 		delete(r.entries, at)
 	}
-	e := &refusalEntry{Refusal: Refusal{Reason: k.reason, Dialed: k.dialed, First: now}}
+	e := &refusalEntry{Reason: k.reason, Dialed: k.dialed, First: now}
 	r.entries[k] = e
 	return e
 }

@@ -37,9 +37,9 @@ func TestTheTableShowsWhatWasForced(t *testing.T) {
 }
 
 func TestGrantAfterFallbackWasConfiguredAway(t *testing.T) {
-	s := clusterStatus{NodeStatus: cluster.NodeStatus{Members: []cluster.MemberStatus{
+	s := clusterStatus{Members: []cluster.MemberStatus{
 		{Name: "a", Self: true, Alive: true, Holding: true, Fallback: true},
-	}}}
+	}}
 	if got := s.holderText(); !strings.Contains(got, "HOLDER(fallback)") {
 		t.Errorf("got %q, want a holder by fallback", got)
 	}

@@ -22,7 +22,7 @@ type warning struct {
 // warningf returns a warning that has no more to say than its line.
 func warningf(format string, args ...any) warning {
 	line := fmt.Sprintf(format, args...)
-	return warning{Problem: facts.Problem{Kind: facts.ClusterWarning, Text: line}, line: line}
+	return warning{Kind: facts.ClusterWarning, Text: line, line: line}
 }
 
 func (s *clusterStatus) writeWarnings(w io.Writer) error {
@@ -53,10 +53,8 @@ func (s *clusterStatus) warnings() (all []warning) {
 	if s.Forced > 0 {
 		all = append(all, warning{
 			line: fmt.Sprintf("forced changes that the cluster has not agreed on yet: %d", s.Forced),
-			Problem: facts.Problem{
-				Kind: facts.ForcedChanges, Text: fmt.Sprintf("changes that wait for a quorum: %d", s.Forced),
-				Why: "the other node does not know them yet", Fix: "bring the other node back",
-			},
+			Kind: facts.ForcedChanges, Text: fmt.Sprintf("changes that wait for a quorum: %d", s.Forced),
+			Why: "the other node does not know them yet", Fix: "bring the other node back",
 		})
 	}
 	return append(all, s.refusalWarnings()...)
@@ -69,8 +67,8 @@ func (s *clusterStatus) addressWarnings() (all []warning) {
 	}
 	if v.KeepReason != "" {
 		all = append(all, warning{
-			line:    "address: it stays here: " + v.KeepReason,
-			Problem: facts.Problem{Kind: facts.AddressKept, Text: "keeps the address although it " + v.KeepReason},
+			line: "address: it stays here: " + v.KeepReason,
+			Kind: facts.AddressKept, Text: "keeps the address although it " + v.KeepReason,
 		})
 	}
 	inKernel := v.Held && len(v.Addresses) > 0 // an address that a provider translates has no fence

@@ -74,7 +74,7 @@ func (h *Handler) readings(from statsSource) []history.Reading {
 	var services, servers []history.Reading
 	for _, s := range h.State.View().Services {
 		figures := from.Stats(s.Name)
-		whole := history.Reading{Key: history.Key{Service: s.Name, Server: history.WholeService}, Connects: figures.Accepted}
+		whole := history.Reading{Service: s.Name, Server: history.WholeService, Connects: figures.Accepted}
 		for _, n := range figures.Refused {
 			whole.Failures += n
 		}
@@ -88,7 +88,7 @@ func (h *Handler) readings(from statsSource) []history.Reading {
 				continue
 			}
 			r := history.Reading{
-				Key:       history.Key{Service: s.Name, Server: i},
+				Service: s.Name, Server: i,
 				Connects:  f.Attempts,
 				Failures:  f.Failures,
 				Bytes:     f.Sent + f.Received,

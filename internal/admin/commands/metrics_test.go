@@ -91,7 +91,7 @@ func TestFallbackMetrics(t *testing.T) {
 	s.Fallback = &FallbackStatus{Holder: true, Count: 2}
 	s.Members = s.Members[:2]
 	s.Members[0].Alive, s.Members[0].Holding = false, false
-	got := measured(t, s, &SelfStatus{Status: cluster.HolderStatus{Holding: true}, Readiness: holder.Readiness{Role: holder.Role{Fallback: true}}})
+	got := measured(t, s, &SelfStatus{Status: cluster.HolderStatus{Holding: true}, Role: holder.Role{Fallback: true}})
 	figures(t, "alone", got, map[string]float64{
 		"pen_cluster_holder[mode:quorum]": 0, "pen_cluster_holder[mode:fallback]": 1,
 		"pen_cluster_holders_seen[mode:quorum]": 0, "pen_cluster_holders_seen[mode:fallback]": 1,

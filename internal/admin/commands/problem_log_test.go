@@ -95,8 +95,8 @@ func TestClientsCannotFloodTheLogWithProblems(t *testing.T) {
 func TestOnlyServicesWithTrafficAreJudged(t *testing.T) {
 	l := problemLog{open: []*episode{{Problem: allFail}}}
 	readings := []history.Reading{
-		{Key: history.Key{Service: "idle", Server: history.WholeService}, HTTP: true},
-		{Key: history.Key{Service: "refusing", Server: history.WholeService}, Failures: 1},
+		{Service: "idle", Server: history.WholeService, HTTP: true},
+		{Service: "refusing", Server: history.WholeService, Failures: 1},
 	}
 	for _, step := range []struct {
 		after time.Duration

@@ -27,7 +27,7 @@ func TestTwoPrimariesAreANoteOrAProblem(t *testing.T) {
 		m, s := state.New(), serviceOf(isUp, tt.second)
 		m.Apply(state.Command{Ops: []state.Op{state.Set{Option: state.OptHealth, Value: state.Text(tt.check)}}})
 		s.Name, s.SinglePrimary = state.DefaultService, tt.single
-		notes := primaryNotes([]facts.Service{s}, m.View(), &config.Local{Membership: config.Membership{Cluster: "shop"}})
+		notes := primaryNotes([]facts.Service{s}, m.View(), &config.Local{Cluster: "shop"})
 		if alone := primaryNotes([]facts.Service{s}, m.View(), &config.Local{}); len(alone) > 0 {
 			t.Errorf("%+v: got the notes %q on a standalone node", tt, alone)
 		}

@@ -24,7 +24,7 @@ func TestStatusLineFollowsTheRole(t *testing.T) {
 		{"impaired", holder.Readiness{Role: in(holder.Fault), Impaired: cluster.Impairment{Cause: cluster.Impaired, Text: "reaches no server"}}, false, "fault: reaches no server"},
 	} {
 		c.self.Role.Fallback = c.fallback
-		s := &clusterStatus{NodeStatus: cluster.NodeStatus{Voters: 2, Quorum: !c.fallback}}
+		s := &clusterStatus{Voters: 2, Quorum: !c.fallback}
 		if got := s.statusLine(SelfStatus{Readiness: c.self, VIP: true}); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}

@@ -36,8 +36,8 @@ func TestStateOfAServer(t *testing.T) {
 		{"out for a time", state.Server{OutUntil: state.At(noon)}, proxy.ServerStats{}, "state out until 2026-11-22T12:00:00Z by root@10.0.0.11"},
 		{"out, and failed", state.Server{OutUntil: state.Forever}, proxy.ServerStats{FailedAt: 5, Skipped: true}, "state out until forever by root@10.0.0.11"},
 		{"its time is over", state.Server{OutUntil: now - 1}, proxy.ServerStats{}, "state up"},
-		{"retired", state.Server{Address: state.Address{Host: "0.0.0.0", IP: netip.MustParseAddr("0.0.0.0")}}, proxy.ServerStats{}, "state unused"},
-		{"a name that has no address yet", state.Server{Address: state.Address{Host: "web1.example"}, Port: 80}, proxy.ServerStats{}, "state unused why unresolved host web1.example"},
+		{"retired", state.Server{Host: "0.0.0.0", IP: netip.MustParseAddr("0.0.0.0")}, proxy.ServerStats{}, "state unused"},
+		{"a name that has no address yet", state.Server{Host: "web1.example", Port: 80}, proxy.ServerStats{}, "state unused why unresolved host web1.example"},
 	} {
 		if c.server.Address == (state.Address{}) {
 			c.server.Address, c.server.Port = state.Address{Host: "10.0.0.1", IP: netip.MustParseAddr("10.0.0.1")}, 80
@@ -98,7 +98,7 @@ func TestWhyAConnectFails(t *testing.T) {
 // TestLinesOfServersCanBeReadByPairs: whatever the settings are, no value has blanks.
 func TestLinesOfServersCanBeReadByPairs(t *testing.T) {
 	l := &serverLines{
-		Service: &state.Service{Settings: state.Defaults(), Servers: []state.Server{{Address: state.Address{Host: "10.0.0.1", IP: netip.MustParseAddr("10.0.0.1")}, Port: 80, Name: "web1"}}},
+		Service: &state.Service{Settings: state.Defaults(), Servers: []state.Server{{Host: "10.0.0.1", IP: netip.MustParseAddr("10.0.0.1"), Port: 80, Name: "web1"}}},
 		figures: []proxy.ServerStats{{FailedAt: 5, Skipped: true, Reason: errors.New("no buffer space available"), FirstByte: 12_345 * time.Microsecond}}, now: 5000,
 	}
 	var b strings.Builder

@@ -20,8 +20,8 @@ import (
 
 func example() *report {
 	s := &state.Service{Name: state.DefaultService, Settings: state.Defaults(), Servers: []state.Server{
-		{Address: state.Address{Host: "127.0.0.1", IP: netip.MustParseAddr("127.0.0.1")}, Port: 9191},
-		{Address: state.Address{Host: "/run/web"}, Soft: 3, Hard: 4, Weight: 5, Prio: 6},
+		{Host: "127.0.0.1", IP: netip.MustParseAddr("127.0.0.1"), Port: 9191},
+		{Host: "/run/web", Soft: 3, Hard: 4, Weight: 5, Prio: 6},
 	}}
 	now := time.Date(2026, 11, 22, 23, 18, 55, 0, time.Local)
 	return &report{

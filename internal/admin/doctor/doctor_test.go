@@ -104,7 +104,7 @@ func TestClocks(t *testing.T) {
 		{0, -time.Minute, "its clock is 1m0s behind that of pen1"},
 	} {
 		got := clockSkew(reading{node: "pen1"}, reading{ahead: c.ahead, margin: c.took / 2})
-		if got := strings.Split(what(got), " > ")[0]; got != c.want {
+		if got, _, _ := strings.Cut(what(got), " > "); got != c.want {
 			t.Errorf("%v ahead after %v: got %q, want %q", c.ahead, c.took, got, c.want)
 		}
 	}

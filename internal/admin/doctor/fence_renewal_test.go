@@ -7,7 +7,7 @@ import (
 
 func TestRenewalByTransactionsIsANote(t *testing.T) {
 	why := ""
-	d := &Doctor{Config: Config{RenewalErr: func() string { return why }}}
+	d := &Doctor{RenewalErr: func() string { return why }}
 	if got := d.examineMachine().Notes; got != nil {
 		t.Errorf("got %q, want no note", got)
 	}

@@ -168,7 +168,7 @@ func (r *Recorder) Record(now time.Time, readings []Reading, serving bool) {
 	for _, reading := range readings[:len(readings)-r.omitted] {
 		s := r.series[reading.Key]
 		if s == nil {
-			s = &recorded{Series: Series{Key: reading.Key}, active: now}
+			s = &recorded{Key: reading.Key, active: now}
 			s.shift(Length)
 			r.series[reading.Key] = s
 		} else {

@@ -13,7 +13,7 @@ const forwardedFor = "X-Forwarded-For"
 // haproxy carries out after all other rules. If the option has `if-none` and no other rule touches
 // X-Forwarded-For, it returns that option as ifNone instead.
 func (f *frontend) forwardFor(back *proxy, clients schemes) (rules []headerRule, ifNone *statement) {
-	r := headerRule{HeaderRule: state.HeaderRule{Action: state.HeaderAdd, Name: forwardedFor, Value: "$client"}, section: back}
+	r := headerRule{Action: state.HeaderAdd, Name: forwardedFor, Value: "$client", section: back}
 	for _, p := range []*proxy{f.proxy, back} {
 		if p.set["option forwardfor"] == nil || !p.declaresHTTP() {
 			continue

@@ -96,8 +96,8 @@ func (p *proxy) backendServers() (all []backendServer) {
 			continue
 		}
 		b := backendServer{
-			from:     s,
-			server:   server{at: s.at, name: s.arg(1), weight: noWeight},
+			from: s,
+			at:   s.at, name: s.arg(1), weight: noWeight,
 			interval: "2s", rise: 2, fall: 3, // the defaults of haproxy
 		}
 		if !p.serverAddress(&b, s, first) {

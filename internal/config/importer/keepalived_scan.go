@@ -93,18 +93,18 @@ func (k *keepalivedParser) line(at config.Pos, text string) {
 			return
 		}
 	}
-	now := &block{statement: statement{at: at}}
+	now := &block{at: at}
 	end := func() {
 		if len(now.words) > 0 {
 			k.add(now)
 		}
-		now = &block{statement: statement{at: at}}
+		now = &block{at: at}
 	}
 	for _, w := range words {
 		switch {
 		case w.text == "{" && !w.quoted:
 			k.begin(now, w)
-			now = &block{statement: statement{at: at}}
+			now = &block{at: at}
 		case w.text == "}" && !w.quoted:
 			end()
 			if len(k.open) == 1 {

@@ -56,7 +56,7 @@ func (w *writer) commentOutIdle() {
 		for i, e := range w.draft {
 			if idle.about(e).Idle {
 				w.draft[i] = entry{
-					line:    line{at: e.at},
+					at:      e.at,
 					service: e.service,
 					comment: "no effect: " + strings.Join(e.words, " "),
 				}

@@ -207,7 +207,7 @@ func (m *Manager) dueJob(
 		case isObsolete(v, names, c, now):
 			m.nextInquiry.Delete(c.Name)
 			return c.Name, func(ctx context.Context) error {
-				return m.Commit(ctx, state.PutCertificate{Was: c.Version, Certificate: state.Certificate{Name: c.Name}})
+				return m.Commit(ctx, state.PutCertificate{Was: c.Version, Name: c.Name})
 			}
 		case m.keys.isStale(c.Key) || m.keys.isStale(c.OrderKey):
 			return c.Name, func(ctx context.Context) error { return m.reseal(ctx, c) }
@@ -279,10 +279,11 @@ func (m *Manager) Restore(have, backup *state.View) (ops []state.Op, undecryptab
 				undecryptable++
 			}
 		default:
-			ops = append(ops, state.PutCertificate{Was: old.Version, Certificate: state.Certificate{
+			ops = append(ops, state.PutCertificate{
+				Was:  old.Version,
 				Name: name, Version: old.Version + 1, Chain: c.Chain, Key: m.keys.reseal(c.Key),
 				Server: c.Server, Issued: c.Issued, Expires: c.Expires, Renew: c.Renew, Method: c.Method, TXT: old.TXT,
-			}})
+			})
 		}
 	}
 	return ops, undecryptable

@@ -125,7 +125,7 @@ func TestKeysFollowTheClusterKey(t *testing.T) {
 func TestTheCertificateOfARemovedNameStaysUntilItExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		site := newSite(t)
-		apply(t, site, state.PutCertificate{Certificate: state.Certificate{Name: "gone.test", Version: 1, Expires: state.At(time.Now().Add(90 * time.Second))}})
+		apply(t, site, state.PutCertificate{Name: "gone.test", Version: 1, Expires: state.At(time.Now().Add(90 * time.Second))})
 		for _, want := range []uint64{1, 0} {
 			if runFor(t, newManager(site), time.Minute); site.View().Certificate("gone.test").Version != want {
 				t.Errorf("got %+v, want version %d", site.View().Certificate("gone.test"), want)
@@ -139,7 +139,7 @@ func TestRestore(t *testing.T) {
 		site := newSite(t)
 		if secret != nil {
 			key := newKeyring([][]byte{secret}).seal([]byte("key"))
-			apply(t, site, state.PutCertificate{Certificate: state.Certificate{Name: "a.test", Version: 1, Key: key, Issued: issued}})
+			apply(t, site, state.PutCertificate{Name: "a.test", Version: 1, Key: key, Issued: issued})
 		}
 		return site.View()
 	}

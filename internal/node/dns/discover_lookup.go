@@ -91,10 +91,10 @@ func (r records) lookup(ctx context.Context, s *state.Service, d state.Discovery
 		for _, ip := range serverAddrs(addrs[i]) {
 			// In SRV, weight 0 is a small share or no preference. In pen it is no share.
 			t := state.Target{
-				Address: state.Address{Host: hostOf(h), IP: ip},
-				Port:    h.Port,
-				Weight:  max(int(h.Weight), 1),
-				Prio:    int(h.Priority),
+				Host: hostOf(h), IP: ip,
+				Port:   h.Port,
+				Weight: max(int(h.Weight), 1),
+				Prio:   int(h.Priority),
 			}
 			if _, twice := a.targets[endpoint(t)]; !twice {
 				a.targets[endpoint(t)] = t

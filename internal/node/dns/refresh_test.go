@@ -21,7 +21,7 @@ import (
 )
 
 func addrs(text string) (all []netip.Addr) {
-	for _, a := range strings.Fields(text) {
+	for a := range strings.FieldsSeq(text) {
 		all = append(all, netip.MustParseAddr(a))
 	}
 	return all
@@ -43,14 +43,14 @@ func TestAssign(t *testing.T) {
 	} {
 		var group []Server
 		for i, a := range addrs(c.now) {
-			group = append(group, Server{i, &state.Server{Address: state.Address{Host: "www", IP: a}}})
+			group = append(group, Server{i, &state.Server{Host: "www", IP: a}})
 		}
 		got := assignAddrs(group, addrs(c.answers))
 		if want := addrs(c.want); !slices.Equal(got, want) {
 			t.Errorf("%s: got %v, want %v", c.name, got, want)
 		}
 		for i, a := range got {
-			group[i].Server = &state.Server{Address: state.Address{Host: "www", IP: a}}
+			group[i].Server = &state.Server{Host: "www", IP: a}
 		}
 		if again := assignAddrs(group, addrs(c.answers)); !slices.Equal(again, got) {
 			t.Errorf("%s: asked again: got %v after %v", c.name, again, got)

@@ -32,7 +32,7 @@ func client(from, to uint16) inet.Flow {
 }
 
 func listener(port uint16) vip.Socket {
-	return vip.Socket{Flow: inet.Flow{Local: netip.AddrPortFrom(address, port)}}
+	return vip.Socket{Local: netip.AddrPortFrom(address, port)}
 }
 
 // A world is nodes whose tables arrive at once, and whose requests take delay.

@@ -399,7 +399,7 @@ func TestAChallengerWaitsDuringABreakInTheGatewaysReplies(t *testing.T) {
 		net := vip.ProbeResult{Gateway: want == cluster.ActAcquire, LastAnswer: now.Add(-age), SteadySince: now.Add(-time.Hour)}
 		e := cluster.Evidence{
 			Eligible: true, Carrier: true, Free: true, RunningFor: time.Hour, Gateway: gatewayEvidence(net, now),
-			PeerEvidence: cluster.PeerEvidence{Pair: true, Path: "gossip", HasReported: true, Silence: 3 * slowBeat},
+			Pair: true, Path: "gossip", HasReported: true, Silence: 3 * slowBeat,
 		}
 		if d := cluster.DecideFallback(e, slowBeat); d.Act != want {
 			t.Errorf("last reply %v ago: %v (%s), want %v", age, d.Act, d.Why, want)

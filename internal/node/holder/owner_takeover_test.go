@@ -201,7 +201,7 @@ func TestAnOwnerOfAPairFromItsStartToFallback(t *testing.T) {
 
 		s.setDrained(false)
 		time.Sleep(2 * time.Second)
-		wantStatus("in fallback", FallbackStatus{Decision: cluster.Decision{Act: cluster.ActKeep}, Count: 1})
+		wantStatus("in fallback", FallbackStatus{Act: cluster.ActKeep, Count: 1})
 		p.locked(func() {
 			if memberReports == 0 {
 				t.Error("OnMembers is not called in fallback")
@@ -220,6 +220,6 @@ func TestAnOwnerOfAPairFromItsStartToFallback(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(beat)
-		wantStatus("after an order", FallbackStatus{Decision: cluster.Decision{Act: cluster.ActKeep}, Count: 2})
+		wantStatus("after an order", FallbackStatus{Act: cluster.ActKeep, Count: 2})
 	})
 }

@@ -4,8 +4,8 @@ import "testing"
 
 func TestJudge(t *testing.T) {
 	passes := func(c Candidacy) NodeVerdict { return NodeVerdict{Candidacy: c} }
-	fails := func(c Candidacy) NodeVerdict { return NodeVerdict{Candidacy: c, Verdict: Verdict{Fails: "no file"}} }
-	lacks := NodeVerdict{Candidacy: Eligible, Verdict: Verdict{Lacks: "no page"}}
+	fails := func(c Candidacy) NodeVerdict { return NodeVerdict{Candidacy: c, Fails: "no file"} }
+	lacks := NodeVerdict{Candidacy: Eligible, Lacks: "no page"}
 	slow, dead := NodeVerdict{Candidacy: Eligible, Unchecked: "slow"}, NodeVerdict{Unchecked: "dead"}
 	for name, tt := range map[string]struct {
 		all               []NodeVerdict

@@ -21,7 +21,7 @@ type tlsFiles struct {
 // onceForTLSFiles returns check's result for a service that has only the TLS files of s.
 func onceForTLSFiles[T any](known *results[tlsFiles, T], s *state.Service, check func(*state.Service) T) T {
 	return known.of(tlsFiles{s.TLS, s.Files}, func() T {
-		return check(&state.Service{Name: s.Name, Files: s.Files, Settings: state.Settings{TLS: s.TLS}})
+		return check(&state.Service{Name: s.Name, Files: s.Files, TLS: s.TLS})
 	})
 }
 

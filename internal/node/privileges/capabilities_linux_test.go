@@ -30,7 +30,7 @@ import (
 
 // Packet sockets are opened anew when an interface is another one.
 func TestALowFurtherPortNeedsItsCapability(t *testing.T) {
-	s := &state.Service{Settings: state.Settings{Listen: state.Listen{Addr: netip.MustParseAddrPort("192.0.2.10:21000")}}}
+	s := &state.Service{Listen: state.Listen{Addr: netip.MustParseAddrPort("192.0.2.10:21000")}}
 	for further, want := range map[uint16]bool{21: true, 21001: false} {
 		if s.FurtherPorts = state.PortsOf([]uint16{further}); needsRoot(s, 1024) != want {
 			t.Errorf("port %d: got %t, want %t", further, !want, want)
@@ -39,7 +39,7 @@ func TestALowFurtherPortNeedsItsCapability(t *testing.T) {
 }
 
 func TestNeededCapabilitiesOfDirectServerReturn(t *testing.T) {
-	v := &state.View{Services: []*state.Service{{Settings: state.Settings{DirectLink: "eth0"}}}}
+	v := &state.View{Services: []*state.Service{{DirectLink: "eth0"}}}
 	if got, want := Needed(&config.Local{}, v).String(), "CAP_NET_RAW (dsr_if)"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -56,7 +56,7 @@ func TestALowPortNamesItsCapability(t *testing.T) {
 		want bool
 	}{{from - 1, denied, true}, {from, denied, false}, {from - 1, unix.EADDRINUSE, false}} {
 		addr := netip.AddrPortFrom(netip.MustParseAddr("192.0.2.10"), uint16(c.port))
-		v := &state.View{Services: []*state.Service{{Settings: state.Settings{Listen: state.Listen{Text: addr.String(), Addr: addr}}}}}
+		v := &state.View{Services: []*state.Service{{Listen: state.Listen{Text: addr.String(), Addr: addr}}}}
 		got := ExplainLowPort(v, c.err)
 		if strings.Contains(got.Error(), "CAP_NET_BIND_SERVICE") != c.want || !errors.Is(got, c.err) {
 			t.Errorf("port %d, %v: got %v", c.port, c.err, got)
@@ -98,9 +98,9 @@ func TestNeededCapabilities(t *testing.T) {
 		"with address":   {holder, nil, true, "CAP_NET_ADMIN (vip), CAP_NET_RAW (vip)"},
 		"of a witness":   {witness, nil, true, ""},
 	} {
-		v := &state.View{Services: []*state.Service{{Settings: state.Settings{Transparent: c.clear}}}}
+		v := &state.View{Services: []*state.Service{{Transparent: c.clear}}}
 		for _, at := range c.listen {
-			v.Services = append(v.Services, &state.Service{Settings: state.Settings{Listen: state.Listen{Addr: at}}})
+			v.Services = append(v.Services, &state.Service{Listen: state.Listen{Addr: at}})
 		}
 		if got := Needed(&config.Local{Membership: c.Membership}, v).String(); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
@@ -341,9 +341,9 @@ func holdAddress(nobody *User) error {
 			return fmt.Errorf("ip %s: %w: %s", args, err, out)
 		}
 	}
-	local := &config.Local{Membership: config.Membership{
+	local := &config.Local{
 		Cluster: "shop", Self: netip.MustParseAddrPort("10.9.0.11:7950"), VIPs: []config.VIP{{Prefix: netip.MustParsePrefix("10.9.0.100/24")}},
-	}}
+	}
 	if err := nobody.Become(Needed(local, state.New().View())...); err != nil {
 		return err
 	}

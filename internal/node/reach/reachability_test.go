@@ -43,14 +43,14 @@ func TestSuccessor(t *testing.T) {
 		all  []peerReachability
 		want string
 	}{
-		{"nobody answers", holderReachability{reachability: reachability{Unreached: web}}, nil, ""},
-		{"the better one", holderReachability{reachability: reachability{Unreached: web}}, []peerReachability{of("a", 0, "", reachability{Reached: web}), of("b", 1, "", reachability{Reached: web})}, "b: reaches no server of service web"},
-		{"the better one does not reach it", holderReachability{reachability: reachability{Unreached: web}}, []peerReachability{of("a", 0, "", reachability{Reached: web}), of("b", 1, "", reachability{Unreached: web})}, "a: reaches no server of service web"},
-		{"nobody can judge what works here", holderReachability{reachability: reachability{Unreached: web}, onlyHere: true}, []peerReachability{of("a", 0, "", reachability{Reached: web})}, ""},
-		{"it is missed", holderReachability{reachability: reachability{Reached: web}, isolated: true, onlyHere: true}, []peerReachability{of("a", 0, "eth0", reachability{Reached: web})}, "a: reaches no client on eth0"},
-		{"it is missed, and neighbours answer it", holderReachability{reachability: reachability{Reached: web}}, []peerReachability{of("a", 0, "eth0", reachability{Reached: web})}, ""},
-		{"it is missed by one that would lose servers", holderReachability{reachability: reachability{Reached: web}, isolated: true}, []peerReachability{of("a", 0, "eth0", reachability{Reached: dns, Unreached: web})}, ""},
-		{"one that does not miss it", holderReachability{reachability: reachability{Reached: web}, isolated: true}, []peerReachability{of("a", 0, "", reachability{Reached: web})}, ""},
+		{"nobody answers", holderReachability{Unreached: web}, nil, ""},
+		{"the better one", holderReachability{Unreached: web}, []peerReachability{of("a", 0, "", reachability{Reached: web}), of("b", 1, "", reachability{Reached: web})}, "b: reaches no server of service web"},
+		{"the better one does not reach it", holderReachability{Unreached: web}, []peerReachability{of("a", 0, "", reachability{Reached: web}), of("b", 1, "", reachability{Unreached: web})}, "a: reaches no server of service web"},
+		{"nobody can judge what works here", holderReachability{Unreached: web, onlyHere: true}, []peerReachability{of("a", 0, "", reachability{Reached: web})}, ""},
+		{"it is missed", holderReachability{Reached: web, isolated: true, onlyHere: true}, []peerReachability{of("a", 0, "eth0", reachability{Reached: web})}, "a: reaches no client on eth0"},
+		{"it is missed, and neighbours answer it", holderReachability{Reached: web}, []peerReachability{of("a", 0, "eth0", reachability{Reached: web})}, ""},
+		{"it is missed by one that would lose servers", holderReachability{Reached: web, isolated: true}, []peerReachability{of("a", 0, "eth0", reachability{Reached: dns, Unreached: web})}, ""},
+		{"one that does not miss it", holderReachability{Reached: web, isolated: true}, []peerReachability{of("a", 0, "", reachability{Reached: web})}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := ""

@@ -20,7 +20,7 @@ func serviceAt(name string, addrs ...string) *state.Service {
 	s := &state.Service{Name: name, Settings: state.Defaults()}
 	for _, a := range addrs {
 		at := netip.MustParseAddrPort(a)
-		s.Servers = append(s.Servers, state.Server{Address: state.Address{Host: at.Addr().String(), IP: at.Addr()}, Port: at.Port()})
+		s.Servers = append(s.Servers, state.Server{Host: at.Addr().String(), IP: at.Addr(), Port: at.Port()})
 	}
 	return s
 }

@@ -54,7 +54,7 @@ func TestServersKeepTheirLastAddressesWhileTheirNameIsGone(t *testing.T) {
 		head  string
 	}{
 		{"with data_dir", withDisk, ""},
-		{"in a cluster", config.Local{Membership: config.Membership{Cluster: "shop"}}, ""},
+		{"in a cluster", config.Local{Cluster: "shop"}, ""},
 		{"classic", config.Local{}, ""},
 		{"saved", withDisk, savedHead},
 	} {

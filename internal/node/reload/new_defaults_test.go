@@ -78,7 +78,7 @@ func TestAnUpgradedSiteGetsTheNewDefaults(t *testing.T) {
 
 func TestAServiceOfCommandsGetsTheNewDefaultsOnce(t *testing.T) {
 	n := storedByPreviousRelease(t, webSite+withoutEdition)
-	n.apply(state.AddService{Service: "b"}, state.SetDiscovery{Service: "b", Discovery: state.Discovery{Name: "b.test", Port: 80, Last: 1}})
+	n.apply(state.AddService{Service: "b"}, state.SetDiscovery{Service: "b", Name: "b.test", Port: 80, Last: 1})
 	n.reload(webSite)
 	first := n.machine.View().Service("b").OnDownAfter
 	n.apply(state.Set{Service: "b", Option: state.OptOnDownAfter, Value: state.Int(4)})

@@ -38,7 +38,7 @@ func (n *node) input(text string) Input {
 	n.t.Helper()
 	n.must(os.WriteFile(n.line.Local.File, []byte(text+"\n"), 0o600))
 	in := Input{
-		State: State{View: n.machine.View()}, Local: n.local, Line: n.line,
+		View: n.machine.View(), Local: n.local, Line: n.line,
 		Planner: config.Planner{View: state.New().View(), Local: n.line.Local},
 		Check:   func(*config.Plan, []config.Statement) error { return nil },
 	}
@@ -85,7 +85,7 @@ func documented(t *testing.T) (rows [][]string) {
 func TestTheTableOfOps(t *testing.T) {
 	const merged, classic, saved = 3, 4, 5 // the columns
 	timeout := map[string]int{"a": 7, "b": 8, "c": 9, "default": state.Defaults().Timeout}
-	withDisk, member := config.Local{DataDir: "data"}, config.Local{Membership: config.Membership{Cluster: "shop"}}
+	withDisk, member := config.Local{DataDir: "data"}, config.Local{Cluster: "shop"}
 	for _, mode := range []struct {
 		name   string
 		local  config.Local

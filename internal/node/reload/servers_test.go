@@ -193,7 +193,7 @@ func TestServersAtAReload(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			n := started(t, config.Local{DataDir: "data"}, lines(c.before))
-			n.apply(state.SetTarget{Target: state.Target{Discovery: "d.test", Slot: 1, Address: state.Address{IP: netip.IPv6Loopback()}, Port: 7}})
+			n.apply(state.SetTarget{Discovery: "d.test", Slot: 1, IP: netip.IPv6Loopback(), Port: 7})
 			for command := range strings.Lines(lines(c.commands)) {
 				n.do(command)
 			}

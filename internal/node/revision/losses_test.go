@@ -10,7 +10,7 @@ import (
 )
 
 func TestAChangeWarnsOfTheProtectionThatItMisses(t *testing.T) {
-	server := state.Server{Address: state.Address{Host: "db"}, Down: state.Down{Since: 1, Reason: health.ErrSecondPrimary.Error()}}
+	server := state.Server{Host: "db", Down: state.Down{Since: 1, Reason: health.ErrSecondPrimary.Error()}}
 	basic := func(file string) state.Restrictions {
 		return state.Restrictions{{Kind: state.RestrictBasic, Value: file}}
 	}
@@ -35,7 +35,7 @@ func TestOnlyTheChangeToHTTPWarnsOfOlderConnections(t *testing.T) {
 	routed := func(http bool, to string, all state.Restrictions) *state.View {
 		front := &state.Service{Name: "front", Routes: state.Routes{"*": {To: to}}}
 		front.Listen.Text, front.HTTP.Heads = "80", http
-		app := &state.Service{Name: "app", Servers: []state.Server{{Address: state.Address{Host: "web"}}}, Restrictions: all}
+		app := &state.Service{Name: "app", Servers: []state.Server{{Host: "web"}}, Restrictions: all}
 		return &state.View{Services: []*state.Service{app, front}}
 	}
 	for name, c := range map[string]struct {

@@ -20,7 +20,7 @@ func TestBansFollowAModel(t *testing.T) {
 			now := state.At(time.Now())
 			prefix, _ := address(random.IntN(16)).Prefix(29 + random.IntN(4))
 			model[prefix] = []state.Time{0, 0, now + 1000, now + 5000, now + 30_000}[random.IntN(5)]
-			o := state.SetBan{Ban: state.Ban{Prefix: prefix, Until: model[prefix]}, Now: now}
+			o := state.SetBan{Prefix: prefix, Until: model[prefix], Now: now}
 			if r := machine.Apply(state.Command{Ops: []state.Op{state.SetLevel{Level: 5}, o}}); r.Err != nil {
 				t.Fatal(r.Err)
 			}

@@ -15,8 +15,8 @@ func (s *Service) AdoptAt(index int, addr netip.AddrPort) *Server {
 	v := s.config.Load().serverWith(index, addr)
 	if v == nil {
 		gone := &state.Server{
-			Address: state.Address{Host: addr.Addr().String(), IP: addr.Addr()},
-			Port:    addr.Port(),
+			Host: addr.Addr().String(), IP: addr.Addr(),
+			Port: addr.Port(),
 		}
 		v = newServer(serverKeyOf(max(index, state.Abuse), gone), gone, viewContext{})
 	}

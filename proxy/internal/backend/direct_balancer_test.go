@@ -146,7 +146,7 @@ func TestSpreadAsksTheLists(t *testing.T) {
 	if d, _ = w.spread(nil); d.Server(client, 0) != state.Abuse {
 		t.Errorf("who may not use the service gets %d, want the abuse server", d.Server(client, 0))
 	}
-	w.apply(state.SetLevel{Level: 5}, state.SetBan{Ban: state.Ban{Prefix: netip.PrefixFrom(client, 32), Until: state.Forever}})
+	w.apply(state.SetLevel{Level: 5}, state.SetBan{Prefix: netip.PrefixFrom(client, 32), Until: state.Forever})
 	if d, _ = w.spread(nil); d.Server(client, 0) != Denied {
 		t.Errorf("a banned client gets %d", d.Server(client, 0))
 	}

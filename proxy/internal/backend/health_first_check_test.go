@@ -113,8 +113,8 @@ func TestDiscoveredServersRelieveABackupAfterTheirFirstPass(t *testing.T) {
 	withMonitor(t, func(_ *testing.T, m *monitored) {
 		m.backup(0, state.BackupOn, 0)
 		m.set(state.OptHealth, state.Text("tcp"))
-		found := state.Target{Discovery: "a.test", Slot: 1, Address: state.Address{Host: "a.test", IP: clientN(9)}, Port: 80, Weight: 1, Since: m.now}
-		m.apply(state.SetLevel{Level: 5}, state.SetDiscovery{Discovery: state.Discovery{Name: "a.test", Port: 80, First: 1, Last: 2}}, state.SetTarget{Target: found})
+		found := state.Target{Discovery: "a.test", Slot: 1, Host: "a.test", IP: clientN(9), Port: 80, Weight: 1, Since: m.now}
+		m.apply(state.SetLevel{Level: 5}, state.SetDiscovery{Name: "a.test", Port: 80, First: 1, Last: 2}, state.SetTarget{Target: found})
 		m.visits("10.0.0.1", "A")
 		m.after(time.Second, "")
 		m.visits("10.0.0.1", "B")

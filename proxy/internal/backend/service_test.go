@@ -124,7 +124,7 @@ func TestHashMachineMeansTheMachine(t *testing.T) {
 	}
 	at := func(host, ip string, port uint16) state.Server {
 		addr, _ := netip.ParseAddr(ip)
-		return state.Server{Address: state.Address{Host: host, IP: addr}, Port: port}
+		return state.Server{Host: host, IP: addr, Port: port}
 	}
 	differ := func(a, b func(netip.Addr) int) (n int) {
 		for i := range 1000 {

@@ -81,7 +81,7 @@ func (w *world) set(o state.Option, v state.Value) {
 func (w *world) server(i int, change func(*state.Server), fields state.ServerFields) {
 	w.t.Helper()
 	ip := netip.AddrFrom4([4]byte{10, 0, 1, byte(i + 10)})
-	srv := state.Server{Address: state.Address{Host: ip.String(), IP: ip}, Port: 80}
+	srv := state.Server{Host: ip.String(), IP: ip, Port: 80}
 	change(&srv)
 	w.apply(state.SetServer{Index: i, Fields: state.FieldAddress | state.FieldPort | fields, Server: srv})
 }

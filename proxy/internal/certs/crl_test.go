@@ -122,10 +122,10 @@ func TestALongListStaysInForce(t *testing.T) {
 		serial := new(big.Int).Add(ann.X509.SerialNumber, big.NewInt((99_999-i)<<40))
 		long.RevokedCertificateEntries = append(long.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: serial, RevocationTime: past})
 	}
-	sv := &state.Service{Settings: state.Settings{TLS: state.TLS{
+	sv := &state.Service{TLS: state.TLS{
 		Certificate: certtest.WriteFile(t, dir, "site", ca.Issue("site").Both()), CAFile: certtest.WriteFile(t, dir, "ca", ca.PEM()),
 		CRLFile: certtest.WriteFile(t, dir, "crl", ca.CRL(1)), Client: state.ClientCertificateRequired,
-	}}}
+	}}
 	log := slog.New(slog.DiscardHandler)
 	store, err := New(log, sv, &Tickets{}, nil)
 	if err != nil {

@@ -74,7 +74,7 @@ func TestAHostKeepsItsCertificateUntilTheOrderedOneExists(t *testing.T) {
 		{acme: "b.test *.a.test", issue: "*.a.test", want: "*.a.test"},
 		{acme: "b.test", want: "b.test"},
 	} {
-		sv := &state.Service{Settings: state.Settings{TLS: state.TLS{Certificate: step.file, ACME: step.acme}}}
+		sv := &state.Service{TLS: state.TLS{Certificate: step.file, ACME: step.acme}}
 		var err error
 		if store, err = New(slog.New(slog.DiscardHandler), sv, &Tickets{}, store); err != nil {
 			t.Fatal(err)

@@ -17,7 +17,7 @@ func TestDirectoryGivesLinksButNoPipes(t *testing.T) {
 	if err := errors.Join(syscall.Mkfifo(dir+"/pipe.pem", 0o600), os.Symlink("elsewhere", dir+"/link.pem")); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := Files(&state.Service{Settings: state.Settings{TLS: state.TLS{Certificate: dir}}}), []string{dir + "/link.pem"}; !slices.Equal(got, want) {
+	if got, want := Files(&state.Service{TLS: state.TLS{Certificate: dir}}), []string{dir + "/link.pem"}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -84,7 +84,7 @@ func TestDirectoryIsFollowed(t *testing.T) {
 	s := newServer(t)
 	certtest.WriteFile(t, s.dir, "broken.pem", nil)
 	s.text(state.OptTLSCertificate, s.dir)
-	sv := &state.Service{Settings: state.Settings{TLS: s.Store.set}}
+	sv := &state.Service{TLS: s.Store.set}
 	if faults := Inspect(sv); len(faults) != 1 || !strings.Contains(faults[0].Err.Error(), "broken.pem") {
 		t.Errorf("faults %v, want one for broken.pem", faults)
 	}
@@ -130,7 +130,7 @@ func TestDirectoryIsBounded(t *testing.T) {
 		for i := range n {
 			certtest.WriteFile(t, dir, fmt.Sprint(i, ".pem"), nil)
 		}
-		if err := Check(&state.Service{Settings: state.Settings{TLS: state.TLS{Certificate: dir}}}, nil); err == nil || !strings.Contains(err.Error(), want) {
+		if err := Check(&state.Service{TLS: state.TLS{Certificate: dir}}, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%d empty files: got %v, want %q", n, err, want)
 		}
 	}
@@ -145,7 +145,7 @@ func TestFilesAsToolsStoreThem(t *testing.T) {
 	}
 	certtest.WriteFile(t, s.dir, "a.issuer.crt", s.root.PEM())
 	certtest.WriteFile(t, s.dir, "ca.crt", site.PEM())
-	faults := func() []Fault { return Inspect(&state.Service{Settings: state.Settings{TLS: s.Store.set}}) }
+	faults := func() []Fault { return Inspect(&state.Service{TLS: s.Store.set}) }
 	for _, second := range []string{filepath.Join(live, "fullchain.pem"), live} {
 		s.text(state.OptTLSCertificate, s.dir+state.PathSeparator+second)
 		if chain := s.presents("a.test", "a.test").PeerCertificates; len(chain) != 2 || faults() != nil {

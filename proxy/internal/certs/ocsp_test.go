@@ -38,7 +38,7 @@ func TestOnlyACurrentResponseForTheCertificateIsStapled(t *testing.T) {
 		if got, want := bytes.Equal(s.stapled(), c.response), c.warning == ""; got != want {
 			t.Errorf("%s: stapled: got %t, want %t", c.name, got, want)
 		}
-		faults := Inspect(&state.Service{Settings: state.Settings{TLS: s.Settings()}})
+		faults := Inspect(&state.Service{TLS: s.Settings()})
 		warned := len(faults) == 1 && faults[0].Warning && strings.Contains(faults[0].Err.Error(), c.warning)
 		if warned != (c.warning != "") {
 			t.Errorf("%s: got the faults %v, want the warning %q", c.name, faults, c.warning)

@@ -95,7 +95,7 @@ func (p *Proof) verdictOf(service string) *verdict {
 	i := slices.IndexFunc(p.verdicts, func(v verdict) bool { return v.Service == service })
 	if i < 0 {
 		i = len(p.verdicts)
-		p.verdicts = append(p.verdicts, verdict{Admission: Admission{Service: service}})
+		p.verdicts = append(p.verdicts, verdict{Service: service})
 	}
 	return &p.verdicts[i]
 }

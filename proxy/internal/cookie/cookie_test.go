@@ -15,7 +15,7 @@ func shop(names ...string) *state.Service {
 	sv.HTTP.Cookie = "route"
 	for i, name := range names {
 		if name != "-" {
-			sv.Servers[i] = state.Server{Name: name, Port: 80, Address: state.Address{IP: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})}}
+			sv.Servers[i] = state.Server{Name: name, Port: 80, IP: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})}
 		}
 	}
 	return sv

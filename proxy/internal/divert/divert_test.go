@@ -12,11 +12,11 @@ import (
 )
 
 var lines = state.Diverts{
-	{Condition: state.Condition{Header: "X-Canary"}},
-	{Condition: state.Condition{Methods: "PUT POST"}},
-	{Condition: state.Condition{Header: "Accept", Text: "activity+JSON"}},
-	{Condition: state.Condition{Methods: "POST DELETE"}},
-	{Condition: state.Condition{Header: "Accept", Text: "a b"}},
+	{Header: "X-Canary"},
+	{Methods: "PUT POST"},
+	{Header: "Accept", Text: "activity+JSON"},
+	{Methods: "POST DELETE"},
+	{Header: "Accept", Text: "a b"},
 }
 
 // requests have a bar for each line end.

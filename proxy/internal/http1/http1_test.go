@@ -20,7 +20,7 @@ import (
 // outcome is what becomes of what a client sends, and comes in pieces of that size: what goes on to
 // the server, and the fault that ended it.
 func outcome(mode state.Forwarded, sent string, size int) (string, Fault) {
-	p := RequestParser{Rewriter: Rewriter{Mode: mode, Client: netip.MustParseAddr("192.0.2.7")}}
+	p := RequestParser{Mode: mode, Client: netip.MustParseAddr("192.0.2.7")}
 	var in, out []byte
 	for {
 		var n int
@@ -294,7 +294,7 @@ func TestNothingIsAllocated(t *testing.T) {
 	sent := []byte("POST /a HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 1.1.1.1\r\nContent-Length: 3\r\n\r\nabc" +
 		"PUT /b HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n")
 	answer := []byte("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nab")
-	p := RequestParser{Rewriter: Rewriter{Mode: state.ForwardedAppend, Client: netip.MustParseAddr("2001:db8::1")}}
+	p := RequestParser{Mode: state.ForwardedAppend, Client: netip.MustParseAddr("2001:db8::1")}
 	out, pending := make([]byte, 0, 1024), make([]Request, 0, 2)
 	q := &queue{}
 	answers := ResponseParser{Pending: q}
@@ -318,7 +318,7 @@ func TestNothingIsAllocated(t *testing.T) {
 
 func BenchmarkRequest(b *testing.B) {
 	in := []byte("GET /index.html HTTP/1.1\r\nHost: www.example.com\r\nUser-Agent: curl/8.0\r\nAccept: */*\r\nAccept-Encoding: gzip\r\nCookie: a=b; c=d\r\n\r\n")
-	p := RequestParser{Rewriter: Rewriter{Client: netip.MustParseAddr("192.0.2.7")}}
+	p := RequestParser{Client: netip.MustParseAddr("192.0.2.7")}
 	out := make([]byte, 0, 1024)
 	b.ReportAllocs()
 	b.SetBytes(int64(len(in)))

@@ -15,7 +15,7 @@ func TestRangesAmongTheEphemeralPorts(t *testing.T) {
 		{"40000-40100", "40000-40050", "add 40051-40100 to"},
 		{"40000-40100", "40000-40100", ""},
 	} {
-		s := &state.Service{Settings: state.Settings{Listen: listenAt("0.0.0.0:21")}}
+		s := &state.Service{Listen: listenAt("0.0.0.0:21")}
 		s.FurtherPorts, _ = state.ParsePorts(c.further)
 		got, _ := parsePortRange([2]string{"32768 60999", c.reserved}).check(s, true)
 		if (got == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(got), c.want) {

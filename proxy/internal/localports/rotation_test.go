@@ -48,7 +48,7 @@ func TestCheckPorts(t *testing.T) {
 		{"1024 65000", "", "0.0.0.0:80", state.TCP, 500, false, "", ""},
 		{"1024 65000", "", "/run/a", state.TCP, 500, false, "", ""},
 	} {
-		s := &state.Service{Settings: state.Settings{Listen: listenAt(tc.listen), Protocol: tc.protocol, ConnMax: tc.conns}}
+		s := &state.Service{Listen: listenAt(tc.listen), Protocol: tc.protocol, ConnMax: tc.conns}
 		listener, conns := parsePortRange([2]string{tc.ports, tc.reserved}).check(s, !tc.without)
 		for _, x := range []struct {
 			got  error

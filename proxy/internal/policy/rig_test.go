@@ -131,7 +131,7 @@ func (s *site) plan(text string, more []state.Op) *state.View {
 	}
 	ops := []state.Op{
 		state.SetLevel{Level: state.NewestLevel},
-		state.SetBan{Ban: state.Ban{Prefix: netip.MustParsePrefix(outlaw + "/32"), Until: state.Forever}},
+		state.SetBan{Prefix: netip.MustParsePrefix(outlaw + "/32"), Until: state.Forever},
 	}
 	view, err := plan.View.Preview(state.Command{Ops: append(ops, more...)})
 	if err != nil {

@@ -22,7 +22,7 @@ func TestGroupsFindWhatAListInOrderOfPrecedenceWould(t *testing.T) {
 	for range 100 {
 		var routes []pathRoute
 		for i := range 1 + random.IntN(150) {
-			r := pathRoute{Match: Match{Service: fmt.Sprint(i)}}
+			r := pathRoute{Service: fmt.Sprint(i)}
 			r.Path = state.ParsePath([]string{"/" + text(3), "=/" + text(3), "/" + text(2) + "*" + text(2)}[random.IntN(3)])
 			r.NoCase = random.IntN(3) == 0
 			routes = append(routes, r)
@@ -32,7 +32,7 @@ func TestGroupsFindWhatAListInOrderOfPrecedenceWould(t *testing.T) {
 			path := []byte("/" + text(5))
 			var wider *pathRoute
 			if w := &routes[random.IntN(len(routes))]; w.NoCase && w.Matches(path) {
-				wider = &pathRoute{Path: w.Path, Match: Match{Rewrite: Rewrite{Strip: len(w.Stripped())}}}
+				wider = &pathRoute{Path: w.Path, Strip: len(w.Stripped())}
 			}
 			got, want := "none", "none"
 			if i := slices.IndexFunc(routes, func(r pathRoute) bool {

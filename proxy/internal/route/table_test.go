@@ -89,7 +89,7 @@ func TestExactPathsAndWildcards(t *testing.T) {
 		"/up": {"*", 0}, "/up/": {"*=/up/", 3}, "a.test/api": {"a.test", 0}, "/a%20b.php": {"*/*.php", 0},
 	} {
 		host, path := state.SplitPattern(url)
-		if got, ambiguous := table.Find([]byte(host), []byte(path)); got != (Match{Service: want.service, Rewrite: Rewrite{Strip: want.strip}}) || ambiguous != nil {
+		if got, ambiguous := table.Find([]byte(host), []byte(path)); got != (Match{Service: want.service, Strip: want.strip}) || ambiguous != nil {
 			t.Errorf("%s takes %v, ambiguous %v; want %v", url, got, ambiguous, want)
 		}
 	}

@@ -125,12 +125,13 @@ type Plan struct {
 // Draw returns the plan of a seed. A plan with fewer faults is the beginning of one with more.
 func Draw(seed uint64, faults int) *Plan {
 	r := rand.New(rand.NewPCG(seed, 0))
-	p := &Plan{Seed: seed, Topology: Topology{
+	p := &Plan{
+		Seed:       seed,
 		clients:    append(some(r, routed, nat, tunnel, container, program), lan),
 		servers:    append(some(r, nodeFront, nodeBack), machine),
 		clientNode: r.IntN(nodes), serverNode: r.IntN(nodes),
 		traits: some(r, nodeFirewall, clientFirewall, serverFirewall, noICMP, laterIPv6),
-	}}
+	}
 	for i := range ipv4Streams + ipv6Streams {
 		p.streams = append(p.streams, stream{
 			number: i, client: one(r, p.clients...), server: one(r, machine, one(r, p.servers...)),
