@@ -106,6 +106,7 @@ type linePlace struct {
 	ownPort    bool // the line's service has the second listener
 	onlyOwn    bool // the client uses that listener
 	isSpare    bool // no client can reach the line's service
+	isStored   bool // the node has stored_config
 }
 
 type siteNeed uint8
@@ -155,6 +156,8 @@ var linePlaces = []linePlace{
 	{name: "in a spare service that gets a route", file: spareSite + "; {line}", commands: "service a route * b", needs: streams},
 	{name: "in a spare service that gets a port", file: spareSite + "; {speaks}; {line}", commands: "service b listen {second}", onlyOwn: true},
 	{name: "as a command", file: plainSite, commands: "service a {line}"},
+	{name: "as a command with stored_config", file: plainSite, commands: "service a {line}", isStored: true},
+	{name: "as a command to a target with stored_config", file: routedSite, commands: "service b {line}", needs: streams, isStored: true},
 	{name: "as a command without a service", file: plainSite, commands: "{line}"},
 	{name: "as a command to a listener with only routes", file: routedSite, commands: "service a {line}", needs: streams},
 	{name: "as a command to a target", file: routedSite, commands: "service b {line}", needs: streams},
@@ -263,10 +266,21 @@ func newRestrictedSite(t *testing.T, p linePlace, protocol siteProtocol) *restri
 		rig.WriteFile(t, s.dir, name, text)
 	}
 	startSiteServers(t, s.backendAddr(0), protocol.offers == unopened && protocol.secure)
-	cmd := exec.Command(rig.ChosenBin(t, *otherPen)+"/pen", rig.AsRoot("-f", "-C", s.control, "-F", s.writeFile(restriction{}))...)
+	bin, site := rig.ChosenBin(t, *otherPen), s.writeFile(restriction{})
+	own := site
+	if p.isStored {
+		s.control = s.dir + "/ctl" // apply needs a Unix socket
+		own = rig.WriteFile(t, s.dir, "pen.conf", "stored_config\ndata_dir data\n")
+	}
+	cmd := exec.Command(bin+"/pen", rig.AsRoot("-f", "-C", s.control, "-F", own)...)
 	cmd.Env = append(rig.Env(), "SSL_CERT_FILE="+s.dir+"/staff.pem") // the system's CAs
 	s.Process = rig.StartCmd(t, s.dir, cmd)
 	s.answers()
+	if p.isStored {
+		if out, err := exec.Command(bin+"/penctl", s.control, "apply", site).CombinedOutput(); err != nil {
+			t.Fatalf("apply: %v\n%s", err, out)
+		}
+	}
 	return s
 }
 
