@@ -34,6 +34,11 @@ func (s *Statement) Judge(before *state.View, c state.Command, local *Local) Rep
 			"first end it with `acl %[1]v deny all` or `acl %[1]v permit all`, and then remove the entry", s.List())
 		found = append(found, now.finding(true, Pos{}, what))
 	}
+	if s.addsHiddenPermit(before) {
+		what := fmt.Sprintf("that permit would never match, since it lies within an earlier deny of access list %v: "+
+			"put it above that deny in the file, or remove the deny", s.List())
+		found = append(found, now.finding(true, Pos{}, what))
+	}
 	isClassic := s.isClassic() && (len(after.Services) == 1 || s.Keyword.Name == "timeout")
 	addsService := len(after.Services) > len(before.Services) // that changes nothing for the clients of the others
 	if isClassic || addsService || s.isEmergency() {
@@ -74,6 +79,19 @@ func (s *Statement) prepares(c *checks) bool {
 		return true // ssl_client_certificate is refused without the CAs
 	}
 	return slices.Contains(preparations, s.Keyword.Name) || (s.Keyword.PerService && len(own.listeners()) == 0)
+}
+
+// addsHiddenPermit reports whether a command appends a permit that cannot match to a list in use.
+func (s *Statement) addsHiddenPermit(v *state.View) bool {
+	if s.Keyword.Name != "acl" || s.No || len(s.Args) == 1 || s.AsksHits() || s.RemovesEntry() {
+		return false
+	}
+	list := v.List(s.List())
+	if list == nil || !v.IsOpenable(s.List()) || isClassicList(v, s.List()) {
+		return false
+	}
+	added, _ := parseEntries(s.texts(1)) // the command's operations were made from them
+	return slices.ContainsFunc(added, list.HidesPermit)
 }
 
 // isEmergency reports whether a command takes a server or its check out, which must always work.
