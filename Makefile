@@ -2,7 +2,7 @@
 COMMIT = $(shell git describe --always --abbrev=7 --exclude='*' --dirty=.dirty 2>/dev/null)
 VERSION ?= $(shell cat internal/base/buildinfo/VERSION)$(addprefix +,$(COMMIT))
 GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
-NFPM = github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+NFPM = github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1
 FUZZTIME ?= 10s
 # The Go that builds what we ship. GOTOOLCHAIN=local ignores the line in go.mod, so it is selected here.
 TOOLCHAIN ?= $(shell sed -n 's/^toolchain //p' go.mod)

@@ -2,7 +2,9 @@ package proxy
 
 import (
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"pen/proxy/internal/certs"
@@ -20,9 +22,10 @@ type certsKey struct {
 func certsKeyOf(sv *state.Service) certsKey { return certsKey{sv.Name, sv.TLS, sv.Files} }
 
 // CheckTLS returns why this machine cannot serve TLS with a service's settings, such as an
-// unreadable file or a key that does not match the certificate. It returns nil without TLS.
+// unreadable file or a key that does not match the certificate. It returns nil for a service with neither a
+// certificate nor CAs for its clients.
 func CheckTLS(sv *state.Service) error {
-	if !sv.TLS.Enabled() {
+	if !sv.TLS.Enabled() && !sv.TLS.HasOwnCAs() {
 		return nil
 	}
 	return certs.Check(sv, nil)
@@ -79,11 +82,37 @@ func (p *Proxy) prepareTLS(view *state.View) (map[certsKey]*certs.Store, error) 
 		switch {
 		case err == nil:
 			fresh[id] = t
-		case !p.startsImpaired():
+		case !p.goesOnWithoutTLS(sv):
 			return nil, withServiceName(sv, err)
 		}
 	}
 	return fresh, nil
+}
+
+// goesOnWithoutTLS reports whether Prepare passes over a service whose TLS files cannot be loaded. A failure
+// that the service has already must not refuse other changes. The caller holds mu.
+func (p *Proxy) goesOnWithoutTLS(sv *state.Service) bool {
+	if p.base == nil {
+		return p.opts.StartImpaired || (p.opts.StartWithClosedTargets && !sv.TLS.Enabled())
+	}
+	f := p.frontend(sv.Name)
+	return f != nil && f.tlsFailed && f.settings.Load().TLS == sv.TLS
+}
+
+// A closedTargetError says that a route's target admits nobody, since its CAs or revocation lists cannot be
+// loaded.
+type closedTargetError struct{ error }
+
+func (e closedTargetError) Unwrap() error { return e.error }
+
+// OnlyClosesTargets reports whether an error of Configure is only about the CAs or revocation lists of
+// targets, so that all other services work.
+func OnlyClosesTargets(err error) bool {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		return !slices.ContainsFunc(joined.Unwrap(), func(part error) bool { return !OnlyClosesTargets(part) })
+	}
+	_, ok := errors.AsType[closedTargetError](err)
+	return ok
 }
 
 // needsStore reports whether a service has certificates, or verifies the clients of another listener.
@@ -116,6 +145,7 @@ func (p *Proxy) certsFor(id certsKey) *certs.Store {
 // service that had TLS keeps its old certificates, and any other service rejects its clients. The
 // caller holds mu.
 func (p *Proxy) loadTLS(f *frontend, sv *state.Service, issued *Issued, isBehindTLS bool) (t *certs.Store, err error) {
+	defer func() { f.tlsFailed = err != nil }()
 	if !needsStore(sv, isBehindTLS) {
 		return nil, nil
 	}
@@ -124,6 +154,9 @@ func (p *Proxy) loadTLS(f *frontend, sv *state.Service, issued *Issued, isBehind
 	}
 	if err != nil {
 		err = withServiceName(sv, err)
+		if !sv.TLS.Enabled() {
+			err = closedTargetError{err}
+		}
 		t = f.trust.Load()
 		if t == nil || (sv.TLS.Enabled() && f.tls.Load() == nil) {
 			t = certs.NewRejecting(p.log, sv, &p.ticketRing)

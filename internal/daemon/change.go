@@ -43,6 +43,7 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 	if err := d.committer.changeable(forced); err != nil {
 		return err
 	}
+	lastFailure := d.applyErr.Load()
 	// A forced change skips the flush: observations can not be committed without a quorum.
 	if slices.ContainsFunc(ops, reload.SetsFailure) && d.hasListeners() && !forced {
 		// Commit what this node has observed of the server first, so that it does not overwrite the
@@ -50,7 +51,7 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 		if err := d.proxy.Flush(ctx); err != nil {
 			return err
 		}
-		if err := d.applyState(); err != nil {
+		if err := d.applyChange(lastFailure); err != nil {
 			return err
 		}
 	}
@@ -74,7 +75,7 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 		return err
 	}
 	defer d.warnOfLosses(ctx, before, d.state.View()) // it may read files, which clients must not wait for
-	return d.applyState()
+	return d.applyChange(lastFailure)
 }
 
 // checkChange validates the settings that a command would produce and opens the listeners they

@@ -72,7 +72,7 @@ type daemon struct {
 	successor   atomic.Pointer[successor] // the process that has replaced this one; nil: none
 	handingOver atomic.Bool               // a takeover is in progress or complete
 
-	configureResult atomic.Value // the text of the last one, so that a lasting failure is logged once
+	applyErr atomic.Pointer[error] // the last result of configure; nil: it has not run yet
 
 	startedAsRoot bool
 	restarting    atomic.Bool // the process is stopping to run the new program

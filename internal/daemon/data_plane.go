@@ -51,6 +51,7 @@ func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
 		OnServerTransition: d.onServerTransition,
 		CPUs:               cgroup.CPUQuota().CPUs(runtime.NumCPU()),
 	}
+	o.StartWithClosedTargets = d.predecessor == nil // an old process can go on serving them
 	if d.host.Traffic != nil {
 		o.Network = d.host.Traffic
 		o.CPUs = 1
@@ -84,9 +85,32 @@ func (d *daemon) configure() {
 	}
 	err := d.applyState()
 	d.hooks.configured(err)
-	if text := fmt.Sprint(err); d.configureResult.Swap(text) != text && err != nil {
+	last := d.applyErr.Swap(&err)
+	if err != nil && !isSameFailure(last, err) {
 		d.log.Error("cannot apply the settings", "err", err)
 	}
+}
+
+// configureFailure returns why the data plane has not taken all settings, or nil.
+func (d *daemon) configureFailure() error {
+	if err := d.applyErr.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// isSameFailure reports whether err only repeats last, a value of daemon.applyErr.
+func isSameFailure(last *error, err error) bool {
+	return last != nil && fmt.Sprint(*last) == fmt.Sprint(err)
+}
+
+// applyChange is applyState after a change. It does not blame the change for last, the value of
+// daemon.applyErr before it.
+func (d *daemon) applyChange(last *error) error {
+	if err := d.applyState(); !isSameFailure(last, err) {
+		return err
+	}
+	return nil
 }
 
 // applyState applies the current view to the data plane.

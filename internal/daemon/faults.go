@@ -153,6 +153,9 @@ func (d *daemon) faults() commands.Faults {
 	found := d.file.faults()
 	v := d.state.View()
 	lacksDatabase := v.Global.GeoIPDB != "" && d.hasListeners() && !d.proxy.GeoIP().Known
+	if !d.local.Load().Clustered() { // a member reports it as the reason why it is ineligible
+		found.Unapplied = d.configureFailure()
+	}
 	found.NoCountries = lacksDatabase && config.DeniesCountries(v)
 	return found
 }

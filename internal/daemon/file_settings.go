@@ -1,9 +1,11 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -28,6 +30,10 @@ type fileSettings struct {
 	revisions *revision.Keeper
 	log       *slog.Logger
 	machine   config.Checker // see preflight.Machine.Faults
+
+	// startFaults are the strict findings of the start, including those about this machine's files. They
+	// refuse only a new state, and are set before the state is opened.
+	startFaults []error
 
 	unmerged atomic.Pointer[unmerged] // nil after a reload
 
@@ -65,7 +71,7 @@ func (f *fileSettings) seedInto(s reload.State, plan *config.Plan, by string) (s
 // merges no edit. A new state is refused such a file.
 func (f *fileSettings) startCommand(s reload.State, plan *config.Plan) (state.Command, error) {
 	own := f.own.Load()
-	if err := own.refusal(); err != nil && len(s.View.Seed) == 0 {
+	if err := cmp.Or(own.refusal(), errors.Join(f.startFaults...)); err != nil && len(s.View.Seed) == 0 {
 		return state.Command{}, err
 	}
 	isWithheld := own.withheldEdit(s) != nil

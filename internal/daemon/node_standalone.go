@@ -10,6 +10,7 @@ import (
 	"pen/internal/admin/metrics"
 	"pen/internal/base/wait"
 	"pen/internal/config"
+	"pen/proxy"
 	"pen/state"
 	"pen/state/standalone"
 )
@@ -59,20 +60,23 @@ func (n standaloneNode) start(ctx context.Context, seed state.Command) error {
 		n.daemon.configure()
 		return nil
 	}
-	return n.daemon.applyState()
+	if err := n.daemon.applyState(); !proxy.OnlyClosesTargets(err) {
+		return err
+	}
+	return nil
 }
 
-// run also retries what start could not apply of a revision, such as a port that was still in use.
+// run also retries what could not be applied, such as a port that was still in use at the start.
 func (n standaloneNode) run(ctx context.Context) error {
 	var retrying sync.WaitGroup
 	defer retrying.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if n.daemon.startsDespiteErrors() {
-		retrying.Go(func() {
-			_ = wait.Until(ctx, 2*time.Second, func() bool { return n.daemon.applyState() == nil })
-		})
-	}
+	retrying.Go(func() {
+		for wait.Sleep(ctx, serviceCheckInterval) && n.daemon.configureFailure() != nil {
+			n.daemon.configure()
+		}
+	})
 	return n.Run(ctx)
 }
 

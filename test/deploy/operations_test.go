@@ -225,6 +225,7 @@ func (o *operator) deploys() {
 	o.holder(o.nodes...).says("state up", "service site server web1")
 	// A failover would hide from the clients that the stopped server was still in use.
 	o.holder(o.nodes...).says("\nfailovers 0\n", "service site counters")
+	o.next(o.standby())
 }
 
 func (o *operator) triesACanary() {

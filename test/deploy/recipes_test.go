@@ -122,6 +122,7 @@ func (s *site) applyWithoutWarnings() {
 // rewrite edits site.conf, and pen.conf on all nodes.
 func (s *site) rewrite(old, with string) {
 	s.t.Helper()
+	found := false
 	for _, m := range s.nodes {
 		names, err := filepath.Glob(m.at("etc/*.conf"))
 		must(s.t, err)
@@ -129,7 +130,11 @@ func (s *site) rewrite(old, with string) {
 			text, err := os.ReadFile(name)
 			must(s.t, err)
 			must(s.t, os.WriteFile(name, []byte(strings.Replace(string(text), old, with, 1)), 0o644))
+			found = found || strings.Contains(string(text), old)
 		}
+	}
+	if !found {
+		s.t.Fatalf("no file has %q", old)
 	}
 }
 

@@ -31,7 +31,7 @@ func TestRecipeForACME(t *testing.T) {
 	s := newRecipeSite(t, "A web site with certificates from Let's Encrypt", "curl")
 	ca := rig.NewPebble(t, rig.PebbleConfig{Host: lab.ClientsRouter, Site: lab.VIP, HTTPPort: 80, TLSPort: 443, Lifetime: 90 * 86400, In: s.OnClients})
 	s.shell("install -m 0644 " + ca.CAFile + " ca.pem; touch page")
-	s.rewrite("\nacme_account", "\nacme_server "+ca.Directory+"\nacme_ca_file "+s.Dir+"/ca.pem\nacme_account")
+	s.rewrite("acme_account", "acme_server "+ca.Directory+"\nacme_ca_file "+s.Dir+"/ca.pem\nacme_account")
 	for _, addr := range []string{"10.0.1.1:8080", "10.0.1.2:8080"} {
 		s.startServer(self(t), "status", addr, s.Dir)
 	}

@@ -162,7 +162,7 @@ func TestTwoNodes(t *testing.T) {
 	s := newSite(t, 2, "two.conf", readUnit(t, "pen.service"))
 	first := s.nodes[0]
 	const unasked = "gateway auto: no default route on the interface of the address; when the two peers lose each other, some neighbour has to answer: it is safer to set gateway ADDR"
-	if out := s.checked(first); !strings.Contains(out, "warning: two peers") || strings.Contains(out, unasked) {
+	if out := s.checked(first); out != "" {
 		t.Errorf("--check warns of the wrong things: %q", out)
 	}
 	text, err := os.ReadFile(first.at("etc/pen.conf"))

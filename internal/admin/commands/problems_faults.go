@@ -1,6 +1,8 @@
 package commands
 
 import (
+	"strings"
+
 	"pen/internal/admin/facts"
 	"pen/internal/config"
 )
@@ -9,6 +11,9 @@ import (
 type Faults struct {
 	Lines    config.Report
 	Unmerged bool // the node's file has an edit that is not in force because of them
+
+	// Unapplied is why a standalone node cannot serve some of its settings; may be nil.
+	Unapplied error
 
 	// NoCountries is set while a list denies countries, and this node has no database.
 	NoCountries bool
@@ -34,6 +39,12 @@ func (h *Handler) faultProblems() (all []facts.Problem) {
 			Kind: facts.Misplaced, Text: f.Err().Error(),
 			Why: "the configuration does not act as it reads, and no edit is accepted until that is corrected",
 			Fix: "correct the file, and reload or apply it",
+		})
+	}
+	if found.Unapplied != nil {
+		all = append(all, facts.Problem{
+			Kind: facts.Unapplied, Text: strings.ReplaceAll(found.Unapplied.Error(), "\n", "; "),
+			Why: "that service refuses its clients, or keeps its former settings", Fix: "correct the file or the setting, or free the port",
 		})
 	}
 	if found.NoCountries {

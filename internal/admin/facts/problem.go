@@ -60,6 +60,7 @@ const (
 	FileConflict   Kind = "file_conflict"
 	Misplaced      Kind = "misplaced"
 	Unmerged       Kind = "unmerged"
+	Unapplied      Kind = "unapplied"
 	FileIgnored    Kind = "file_ignored"
 	NoRevision     Kind = "no_revision"
 	NotReplicated  Kind = "not_replicated"

@@ -62,6 +62,9 @@ func tlsProblems(c *subject, s *state.Service) []config.Problem {
 	if err == nil {
 		return nil
 	}
+	if !s.TLS.Enabled() { // a stored site starts, with this target closed
+		return []config.Problem{{Keyword: state.OptTLSClient.String(), Err: err, Strict: true}}
+	}
 	return []config.Problem{{Keyword: state.OptTLSCertificate.String(), Err: err, Warning: c.local.Clustered()}}
 }
 
