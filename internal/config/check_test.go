@@ -184,3 +184,17 @@ func TestLimitsAreComparedOnlyWithAConnMaxThatWasGiven(t *testing.T) {
 		}
 	}
 }
+
+func TestALongOptionIsJudgedLikeItsLine(t *testing.T) {
+	for args, wantOK := range map[string]bool{
+		"--ssl-servers-ca-file ca.pem":        false,
+		"--health tcp --health-interval 2000": false,
+		"--health tcp --health-interval 2":    true,
+		"-G ca.pem":                           true, // the classic pen accepts these two
+		"-t 5000":                             true,
+	} {
+		if got := checked(t, goodConf, strings.Fields(args)...); got.OK() != wantOK {
+			t.Errorf("%s: got %v, want it accepted: %t", args, got, wantOK)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"slices"
+	"strings"
 
 	"pen/state"
 )
@@ -16,7 +17,7 @@ func (s *Statement) isClassic() bool {
 		return true
 	case s.Service != state.DefaultService, s.inherited, s.shortForm:
 		return false
-	case s.quiet: // a short option or a positional argument
+	case s.isClassicArgument():
 		return true
 	case s.Keyword.NotOriginal:
 		return false
@@ -30,6 +31,12 @@ func (s *Statement) isClassic() bool {
 		return s.isClassicServer()
 	}
 	return true
+}
+
+// isClassicArgument reports whether the statement stands for a short option or a positional argument. A long
+// option counts like its line.
+func (s *Statement) isClassicArgument() bool {
+	return s.quiet && !strings.HasPrefix(s.Pos.File, "--")
 }
 
 func (s *Statement) isClassicServer() bool {

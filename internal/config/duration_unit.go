@@ -43,7 +43,7 @@ func (c *checks) bareTimes(statements []Statement) {
 	reported := map[Pos]bool{} // a line of `defaults` has a copy in each service
 	for i := range statements {
 		s := &statements[i]
-		isExempt := s.generated || s.quiet || reported[s.Pos]
+		isExempt := s.generated || s.isClassicArgument() || reported[s.Pos]
 		if isExempt || len(s.Args) != 1 || !lacksUnit(s.Keyword.Name, s.Args[0].Text) {
 			continue
 		}

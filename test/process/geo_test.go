@@ -91,6 +91,7 @@ func TestAStoredSiteReportsThatItsDeniedCountriesGetIn(t *testing.T) {
 	args := []string{
 		"--data-dir", filepath.Join(d.dir, "data"), "--geoip-db", file, "--acl", "far deny country se", "--client-acl", "far", "{listen}", "{a}",
 	}
+	contains(t, "a first start", d.fails(1, append([]string{"-f"}, args...)...), "match nobody on this machine")
 	countries(t, file, map[int]string{2: "SE"})
 	d.start(args...)
 	d.Signal(syscall.SIGTERM)
