@@ -57,6 +57,9 @@ func (t *tlsTransport) DemandFor(name string) *certs.Demand { return t.handshake
 // Asked implements certs.Conn.
 func (t *tlsTransport) Asked(q certs.Question) { t.handshake.question = q }
 
+// Server implements certs.Conn.
+func (t *tlsTransport) Server() *tls.Conn { return t.handshake.socket.conn }
+
 // rejectHandshake closes a client whose handshake has failed. hello is its first input.
 func (l *loop) rejectHandshake(c *conn, hello []byte, err error) {
 	f, why := c.frontend, HandshakeFailed

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 
+	"pen/proxy/internal/certs/chainlimit"
 	"pen/state"
 )
 
@@ -111,7 +112,7 @@ func (p *Proof) verify(v *verdict, l *loadedCert) [][]*x509.Certificate {
 		return v.verified
 	}
 	options := x509.VerifyOptions{
-		Roots:         l.config.ClientCAs,
+		Roots:         chainlimit.Roots(l.config.ClientCAs, p.shown),
 		Intermediates: x509.NewCertPool(),
 		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
