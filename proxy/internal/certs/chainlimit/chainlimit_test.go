@@ -160,6 +160,8 @@ func TestOnlyACostlyChainIsCutShort(t *testing.T) {
 func TestACheapChainGetsTheRootsThemselves(t *testing.T) {
 	root := certtest.NewAuthority(t, "root", nil)
 	roots := root.Pool()
+	four := below(t, root, 4)
+	twin := func() *certtest.Cert { return certtest.NewAuthority(t, four[1].X509.Subject.CommonName, four[2]) }
 	for _, c := range []struct {
 		what  string
 		shown chain
@@ -167,6 +169,8 @@ func TestACheapChainGetsTheRootsThemselves(t *testing.T) {
 	}{
 		{"the longest chain", below(t, root, maxChecks), true},
 		{"one more", below(t, root, maxChecks+1), false},
+		{"two paths of four", slices.Concat(four, chain{twin()}), true},
+		{"three of them", slices.Concat(four, chain{twin(), twin()}), false},
 		{"the costliest short chain", crossSigned(t, maxShort-1), true},
 		{"one more of these", crossSigned(t, maxShort), false},
 	} {
