@@ -67,6 +67,16 @@ func TestAHelloTakesTheSettingsOfItsEnd(t *testing.T) {
 	}
 }
 
+func TestAHelloPassesIfItsListenerNoLongerEndsTLS(t *testing.T) {
+	s := newNamedSite(t, state.ClientCertificateRequired)
+	s.set(state.OptHTTP, state.Bool(false))
+	vault := s.passThrough(vaultName)
+	c := s.dial()
+	s.holds("", 1)
+	s.text(state.OptTLSCertificate, "")
+	exchange(t, tls.Client(c, vault), "hello")
+}
+
 func TestAnOversizedHelloIsNotPassedOn(t *testing.T) {
 	s := newNamedSite(t, state.ClientCertificateRequired)
 	s.passThrough(vaultName)

@@ -357,6 +357,42 @@ func TestATargetsRevocationResetsConnections(t *testing.T) {
 	v.want(t, adminName, "403")
 }
 
+func TestARevocationConcernsOnlyTheTargetsThatHaveAdmittedTheClient(t *testing.T) {
+	const opsName = "ops.a.test"
+	s := newNamedSite(t, state.ClientCertificateRequired)
+	s.addTarget(opsName, "ops")
+	s.demand("ops", state.ClientCertificateRequired, s.staff)
+	s.apply(state.SetRoute{Pattern: adminName + "/ops", To: "ops"})
+	s.revoke("admin", 1)
+	onlyAdmin, both := s.visit(adminName, s.ann, "http/1.1"), s.visit(adminName, s.ann, "http/1.1")
+	onlyAdmin.want(t, adminName, "admin CN=ann")
+	both.want(t, adminName+"/ops", "ops CN=ann")
+	s.revoke("ops", 1, s.ann)
+	wasReset(t, both)
+	onlyAdmin.want(t, adminName, "admin CN=ann")
+}
+
+// A target that has lost its lists may be back under another name.
+func TestAListFollowsItsClientsToAnotherTarget(t *testing.T) {
+	for _, hadList := range []bool{true, false} {
+		s := newNamedSite(t, state.ClientCertificateRequired)
+		if hadList {
+			s.revoke("admin", 1)
+		}
+		v := s.visit(adminName, s.ann, "http/1.1")
+		v.want(t, adminName, "admin CN=ann")
+		s.textIn("admin", state.OptTLSCRLFile, "")
+		s.addTarget("ops.a.test", "ops")
+		s.demand("ops", state.ClientCertificateRequired, s.staff)
+		s.revoke("ops", 1, s.ann)
+		if hadList {
+			wasReset(t, v)
+		} else {
+			v.want(t, adminName, "admin CN=ann")
+		}
+	}
+}
+
 // anyNameCache offers its one session under every server name.
 type anyNameCache struct{ session *tls.ClientSessionState }
 
@@ -386,10 +422,11 @@ func TestASessionIsResumedOnlyUnderItsNameAndCAs(t *testing.T) {
 				s.demand("ops", state.ClientCertificateRequest, s.staff)
 				s.revoke("admin", 1)
 			}
+			// The key goes into the state, since each proposal of the proxy installs the keys from there.
+			two.apply(state.RotateTickets{Was: two.tickets()[0].Since, Key: one.tickets()[0].Key})
 			ofAdmin, ofWWW := &anyNameCache{}, &anyNameCache{}
 			try := func(s *namedSite, cache *anyNameCache, who *certtest.Cert, name, want string, resumes bool) {
 				t.Helper()
-				two.ticketRing.Set(one.tickets()) // as replication does
 				cfg := visitorConfig(name, who, "http/1.1")
 				cfg.ClientSessionCache = cache
 				cfg.MaxVersion = version
