@@ -73,7 +73,7 @@ func newTrial(t *testing.T, r row) *trial {
 		}
 	}
 	var err error
-	x.cluster, err = x.node.lab.NewCluster(rig.ChosenBin(t, *otherPen), "vip "+lab.VIP6.String()+"/64", "timing wan")
+	x.cluster, err = x.node.lab.NewCluster(rig.ChosenBin(t, *otherPen), "vip "+lab.VIP6.String()+"/64", "timing wan", "drain_timeout 1")
 	must(t, err)
 	t.Cleanup(func() {
 		if p := x.cluster.Pen(x.node.Node); t.Failed() && p != nil {

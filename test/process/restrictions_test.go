@@ -115,7 +115,7 @@ func TestNoSpellingReachesAProtectedPage(t *testing.T) {
 				{"path /admin/page deny", ""},
 				{"path /admin deny", "http://a"},
 				{"path / deny except /open", ""},
-				{"route */app app strip\nroute * app\nservice app\npath /admin deny\nserver web " + server, "/app"},
+				{"no server web\nroute */app app strip\nroute * app\nservice app\npath /admin deny\nserver web " + server, "/app"},
 			} {
 				_, addr := startBehindCDN(t, server, c[0]+"\n")
 				if fronts = append(fronts, [2]string{addr, c[1]}); !gets(addr, c[1]+"/open/page", "the open page") {

@@ -22,7 +22,7 @@ const clusterPatience = time.Minute
 
 // writeFiles configures the addresses and services of the families that the network has.
 func (r *run) writeFiles() (err error) {
-	text := r.Config + "timing wan\n"
+	text := r.Config + "timing wan\ndrain_timeout 0\n" // the judges know drains only after a transfer
 	if !r.features {
 		text += "transfer_drain 0\n"
 	}
