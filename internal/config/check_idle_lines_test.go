@@ -120,6 +120,7 @@ func TestLinesThatCannotAct(t *testing.T) {
 		{front + "idle_timeout 9; " + shop, "5 service front: idle_timeout has no effect on routed clients: it belongs in service shop", true},
 		{front + "emergency 10.0.0.9:80; " + shop, "5 service front: emergency has no effect, because route * sends all clients to service shop", true},
 		{front + "server a 10.0.0.2:80; server b 10.0.0.3:80; " + shop, "5 service front: server has no effect, because route *", true},
+		{front + "server a 10.0.0.2:80; no server a; " + shop, "", false},
 		{office + front + "response_timeout 9; client_acl office; request_rate 1/1; header request remove A; " + shop, "", false},
 		{office + front + shop + "proxy_in office", "8 service shop: proxy_in has no effect without listen: it belongs in service front", true},
 		{office + front + "proxy_in office; " + shop + "proxy_in office", "", false},
