@@ -77,7 +77,7 @@ func TestAnsible(t *testing.T) {
 	if out := play("-e", stored, "--start-at-task", "Apply the services"); strings.Contains(out, "changed=1") || strings.Contains(out, "warning: ") {
 		t.Errorf("the second apply changes something, or warns:\n%s", out)
 	}
-	s.nodes[0].inside("cd /etc/pen && (cat site.conf; echo timeout 9) >other.conf && penctl replace site.conf=other.conf")
+	s.nodes[0].inside("cd /etc/pen && (cat site.conf; echo conn_max 90) >other.conf && penctl replace site.conf=other.conf")
 	if out := play("-e", stored, "--start-at-task", "Apply the services"); !strings.Contains(out, "penctl replace site.conf=FILE") {
 		t.Errorf("want the warning of apply, got:\n%s", out)
 	}

@@ -27,7 +27,7 @@ type engine struct {
 // the former are left out: each container is in the network of its node.
 func TestContainers(t *testing.T) {
 	rig.Long(t, rig.MakesLoad)
-	for _, program := range []string{"podman", "crun", "catatonit"} {
+	for _, program := range []string{"podman", "crun", "catatonit", "curl"} {
 		_, err := exec.LookPath(program)
 		rig.Need(t, err == nil, program)
 	}
@@ -59,7 +59,7 @@ func TestContainers(t *testing.T) {
 		}
 		e.play(m)
 	}
-	s.answers("10.0.0.10:8443", ":6443")
+	s.clientGets([]string{"curl", "-sSfk", "https://10.0.0.10:8443/readyz"}, ":6443")
 }
 
 // volumesOf are those of a service in compose.yaml.
@@ -218,10 +218,11 @@ func (e *engine) play(m *machine) {
 // apiServers answer on each node where one of Kubernetes would.
 func (s *site) apiServers() {
 	s.t.Helper()
-	self, err := os.Executable()
-	must(s.t, err)
+	dir := rig.Dir(s.t)
+	rig.WriteFile(s.t, dir, "readyz", "")
+	pem := rig.WriteFile(s.t, dir, "api.pem", rig.Certificate(s.t))
 	for i, m := range s.nodes {
-		_, err := m.Start(self, "serve", fmt.Sprintf("10.0.0.%d:6443", 11+i))
+		_, err := m.Start(self(s.t), "status", fmt.Sprintf("10.0.0.%d:6443", 11+i), dir, pem)
 		must(s.t, err)
 	}
 }
