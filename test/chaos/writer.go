@@ -155,7 +155,7 @@ func (w *writer) keep(e entry) {
 // write changes a register through a node.
 func (w *writer) write(n, key int) entry {
 	e := entry{key: key, write: true, value: int(w.value.Add(1)), called: time.Now()}
-	_, e.outcome = w.ask(n, fmt.Sprintf("%s %d", keys[key], e.value))
+	_, e.outcome = w.ask(n, fmt.Sprintf("%s %ds", keys[key], e.value))
 	e.ending = time.Now()
 	return e
 }
@@ -165,7 +165,7 @@ func (w *writer) write(n, key int) entry {
 func (w *writer) behind(n, key int) (entry, bool) {
 	e := entry{key: key, called: time.Now()}
 	life := w.p.world.life(n)
-	if _, result := w.ask(n, fmt.Sprintf("%s %d", barrier, w.value.Add(1))); result != done {
+	if _, result := w.ask(n, fmt.Sprintf("%s %ds", barrier, w.value.Add(1))); result != done {
 		return e, false
 	}
 	value, ok := w.ask(n, keys[key])

@@ -102,11 +102,11 @@ Try these in another terminal%[2]s:
 
     export PATH=%[3]s:$PATH:/usr/sbin PENCTL=%[4]s
     penctl top
-    penctl edit               # below web2, add: server web3 10.0.1.3:80
-    penctl rebalance          # moves some of the sticky clients to web3
+    penctl edit                     # below web2, add: server web3 10.0.1.3:80
+    penctl service site rebalance   # moves some of the sticky clients to web3
     penctl rollback
-    penctl cluster transfer   # another node takes the address
-    kill -9 PID               # %[5]s
+    penctl cluster transfer         # another node takes the address
+    kill -9 PID                     # %[5]s
 
 PENCTL names the socket of %[6]s; the other nodes' directories are beside its own.
 To send a request:

@@ -197,7 +197,7 @@ func TestKeep(t *testing.T) {
 			}
 			url, socket := find(`page is at (http://127\.0\.0\.1:\d+/)`), find(`PENCTL=(\S+)`)
 			penctl := func(command string) {
-				cmd := exec.Command(filepath.Join(rig.Bin(t), "penctl"), command)
+				cmd := exec.Command(filepath.Join(rig.Bin(t), "penctl"), strings.Fields(command)...)
 				cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "PENCTL=" + socket, "EDITOR=sed -i s/web2/web9/"}
 				cmd.SysProcAttr = as
 				cmd.Dir = "/"
@@ -208,7 +208,7 @@ func TestKeep(t *testing.T) {
 			awaitPage(t, url, "<title>")
 			penctl("edit")
 			awaitPage(t, url+"api/v1", `"web9"`)
-			penctl(find(`penctl (rebalance)`))
+			penctl(find(`penctl (service site rebalance)`))
 			if as != nil {
 				checkShellFindsPenctl(t, as, find(`(export PATH.*)`), find(`(nsenter .*)`))
 			}
@@ -221,7 +221,7 @@ func TestKeep(t *testing.T) {
 			fmt.Fprintln(p.in, find(`(start web\d)`))
 			fmt.Fprintln(p.in, find(`(unplug pen\d)`))
 			awaitPage(t, url+"api/v1", `"last_move":{"from":"`+find(`unplug (pen\d)`))
-			penctl("rebalance") // it needs a quorum
+			penctl("service site rebalance") // it needs a quorum
 			fmt.Fprintln(p.in, find(`: (plug pen\d)`))
 
 			// The relay has led to this node so far.
