@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -31,9 +30,9 @@ type fileSettings struct {
 	log       *slog.Logger
 	machine   config.Checker // see preflight.Machine.Faults
 
-	// startFaults are the strict findings of the start, including those about this machine's files. They
-	// refuse only a new state, and are set before the state is opened.
-	startFaults []error
+	// startRefusal has the strict findings of the start, including those about this machine's files. It
+	// refuses only a new state, and is set before the state is opened.
+	startRefusal error
 
 	unmerged atomic.Pointer[unmerged] // nil after a reload
 
@@ -71,7 +70,7 @@ func (f *fileSettings) seedInto(s reload.State, plan *config.Plan, by string) (s
 // merges no edit. A new state is refused such a file.
 func (f *fileSettings) startCommand(s reload.State, plan *config.Plan) (state.Command, error) {
 	own := f.own.Load()
-	if err := cmp.Or(own.refusal(), errors.Join(f.startFaults...)); err != nil && len(s.View.Seed) == 0 {
+	if err := cmp.Or(own.refusal(), f.startRefusal); err != nil && len(s.View.Seed) == 0 {
 		return state.Command{}, err
 	}
 	isWithheld := own.withheldEdit(s) != nil

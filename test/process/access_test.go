@@ -68,8 +68,8 @@ func TestEditsOfAnAccessList(t *testing.T) {
 	d.start("{listen}", d.backendAddr(0))
 	for _, step := range [][2]string{
 		{"acl bad deny 10.0.0.0/8", ""},
-		{"client_acl bad", "bad\n"},
 		{"acl bad permit 10.0.0.9", "warning: access list bad now denies everybody\n"},
+		{"client_acl bad", "bad\nwarning: access list bad now denies everybody\n"},
 		{"acl bad remove deny 10.0.0.9", "error: access list bad has no entry \"deny 10.0.0.9\"; see penctl acl bad\n"},
 		{"acl bad remove 10.0.0.9", "error: after this command, access list bad would admit every client that no entry matches: " +
 			"first end it with `acl bad deny all` or `acl bad permit all`, and then remove the entry\n"},
