@@ -56,7 +56,7 @@ func (w *nodeWatch) noteOthers(s *clusterStatus) {
 	for i := range s.Members {
 		m := &s.Members[i]
 		since, known := before[m.ID]
-		if m.Self || (!known && !m.Alive) {
+		if m.Self || (!known && !m.Alive && m.Heard.IsZero()) {
 			continue
 		}
 		w.aliveSince[m.ID] = time.Time{}
@@ -66,7 +66,7 @@ func (w *nodeWatch) noteOthers(s *clusterStatus) {
 			if known && !m.AliveSince.Equal(since) {
 				w.others.add(nodeEvent(m.AliveSince, s.nameOf(m), "back", "is back"))
 			}
-		case since.IsZero(): // its absence is recorded
+		case known && since.IsZero(): // its absence is recorded
 		case m.Exited:
 			w.others.add(nodeEvent(m.Heard, s.nameOf(m), "ended", "is gone: its process has ended"))
 		default:

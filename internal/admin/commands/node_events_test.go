@@ -44,3 +44,18 @@ func TestEventsOfNodes(t *testing.T) {
 		w.others.last, w.own.last = nil, nil
 	}
 }
+
+func TestANodeThatFallsSilentBeforeTheFirstLookIsRecorded(t *testing.T) {
+	s := three()
+	other := &s.Members[2]
+	other.Alive = false
+	for heard, want := range map[time.Time]int{s.Now: 1, {}: 0} {
+		other.Heard = heard
+		var w nodeWatch
+		w.noteOthers(s)
+		w.noteOthers(s)
+		if got := w.others.list(); len(got) != want {
+			t.Errorf("last heard %v: got %v, want %d events", heard, got, want)
+		}
+	}
+}
