@@ -56,7 +56,9 @@ func (w *nodeWatch) noteOthers(s *clusterStatus) {
 	for i := range s.Members {
 		m := &s.Members[i]
 		since, known := before[m.ID]
-		if m.Self || (!known && !m.Alive && m.Heard.IsZero()) {
+		isOnlyInGossip := m.Alive && m.AliveSince.IsZero() // it has sent no report yet
+		isNeverHeard := !known && !m.Alive && m.Heard.IsZero()
+		if m.Self || isOnlyInGossip || isNeverHeard {
 			continue
 		}
 		w.aliveSince[m.ID] = time.Time{}

@@ -59,3 +59,20 @@ func TestANodeThatFallsSilentBeforeTheFirstLookIsRecorded(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeCountsFromItsFirstReport(t *testing.T) {
+	for _, fallsSilent := range []bool{false, true} {
+		var w nodeWatch
+		s := three()
+		other := &s.Members[2]
+		other.AliveSince = time.Time{}
+		w.noteOthers(s)
+		other.Heard = s.Now
+		other.AliveSince = s.Now
+		other.Alive = !fallsSilent
+		w.noteOthers(s)
+		if got := w.others.list(); (len(got) > 0) != fallsSilent {
+			t.Errorf("silent: %t: got %v, want an event only for the silence", fallsSilent, got)
+		}
+	}
+}
