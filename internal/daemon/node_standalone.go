@@ -66,7 +66,7 @@ func (n standaloneNode) start(ctx context.Context, seed state.Command) error {
 	return nil
 }
 
-// run also retries what could not be applied, such as a port that was still in use at the start.
+// run also retries what the start could not apply, such as a port that was still in use.
 func (n standaloneNode) run(ctx context.Context) error {
 	var retrying sync.WaitGroup
 	defer retrying.Wait()
