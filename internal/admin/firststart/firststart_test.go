@@ -81,9 +81,9 @@ func TestTheCommandLineBecomesAFile(t *testing.T) {
 	const plain = "listen 80\nserver server1 10.0.1.1:80\n" + checked
 	for want, args := range map[string][]string{
 		plain: {"80", "10.0.1.1"},
-		"http\n" + plain + "http_reuse\nresponse_timeout 60\n":    {"-H", "80", "10.0.1.1"},
-		"http\nno http_reuse\n" + plain + "response_timeout 60\n": {"-H", "--no-http-reuse", "80", "10.0.1.1"},
-		cluster3: {"--vip", "10.0.0.10/24", "--peers", "10.0.0.11,10.0.0.12,10.0.0.13", "80", "10.0.1.1", "10.0.1.2:8080"},
+		"http\n" + plain + "response_timeout 60\n": {"-H", "80", "10.0.1.1"},
+		"http\nresponse_timeout 5\n" + plain:       {"-H", "--response-timeout", "5", "80", "10.0.1.1"},
+		cluster3:                                   {"--vip", "10.0.0.10/24", "--peers", "10.0.0.11,10.0.0.12,10.0.0.13", "80", "10.0.1.1", "10.0.1.2:8080"},
 		"idle_timeout 60\nroundrobin\nlisten 127.0.0.2:443\nserver server1 localhost:443 max 10 hard 20\nserver server2 /run/x\n" + checked: {"--idle-timeout", "60", "-r", "127.0.0.2:443", "localhost:443:10:20", "/run/x"},
 	} {
 		d := newDesk(t, args...)

@@ -39,7 +39,7 @@ func recommended(s *state.Service) (lines []string) {
 		lines = append(lines, "health "+check)
 	}
 	if s.HTTP.Heads && s.Protocol == state.TCP {
-		lines = append(lines, "http_reuse", "response_timeout 60")
+		lines = append(lines, "response_timeout 60")
 	}
 	return lines
 }
