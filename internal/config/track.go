@@ -37,6 +37,17 @@ type Track struct {
 	Args    []string // of a program
 }
 
+// Summary names the line for the log and the status page. It leaves out a check's queries and texts, which
+// may be secret.
+func (t Track) Summary() string {
+	c, err := health.ParseText(t.Check)
+	if err != nil || t.Address == "" {
+		return t.Text
+	}
+	port, _, _ := strings.Cut(t.Text, " ")
+	return port + " " + c.Summary()
+}
+
 // Program returns the file that t runs, or "".
 func (t Track) Program() string {
 	if c, err := health.ParseText(t.Check); err == nil {

@@ -75,3 +75,18 @@ func TestCheckFindsInTracks(t *testing.T) {
 		}
 	}
 }
+
+func TestATracksSummaryHasNoSecret(t *testing.T) {
+	for line, want := range map[string]string{
+		`6379 tcp AUTH\x20s3cr3t\r\n +OK`: "6379 tcp",
+		"8080 http /up?key=s3cr3t 200":    "8080 http /up",
+		"5432 postgres primary":           "5432 postgres primary",
+		"link eth1":                       "link eth1",
+		"exec /bin/sh /etc/pen/check":     "exec /bin/sh /etc/pen/check",
+	} {
+		track, _, err := parseTrack(strings.Fields(line))
+		if got := track.Summary(); err != nil || got != want {
+			t.Errorf("%s: got %q, %v, want %q", line, got, err, want)
+		}
+	}
+}

@@ -139,7 +139,7 @@ func TestRecipeForThePatroniPrimary(t *testing.T) {
 		t.Logf("%v since the first switchover began", time.Since(began).Round(time.Millisecond))
 		is(from, "sync")
 	}
-	a.says("track 8008 http /primary 200: ", "cluster")
+	a.says("track 8008 http /primary: ", "cluster")
 	_, err = a.Run(t.Context(), "sh", "-c", "kill -KILL $(head -n 1 "+filepath.Join(s.Dir, a.Name+"-db/data/postmaster.pid")+")")
 	must(t, err)
 	writesAt(b)
@@ -171,7 +171,7 @@ func TestRecipeForDnsmasqOnTheNodes(t *testing.T) {
 			return out == holder.Addr.String()+"\n"
 		}, func() string { return fmt.Sprintf("dnsmasq on %s does not answer at the address", holder.Name) })
 		servers[holder].Signal(end)
-		holder.says("no: track 53 dns localhost: ", "cluster")
+		holder.says("no: track 53 dns: ", "cluster")
 		left = slices.DeleteFunc(slices.Clone(left), func(m *machine) bool { return m == holder })
 	}
 	poll.Expect(t, patience, func() bool {

@@ -48,23 +48,9 @@ func (h *Handler) changedText(c *state.Change, most int) string {
 	return strings.Join(words, "; ")
 }
 
-// hiddenValue stands for the value of a header that servers get, which may be a credential. Changes appear
-// in the log and on the status page, whose readers need no token.
-const hiddenValue = "(hidden)"
-
 // opText formats an operation in the operator's terms.
 func (h *Handler) opText(o state.Op) string {
 	switch o := o.(type) {
-	case state.SetHeader:
-		if !o.Rule.Response && o.Rule.Value != "" {
-			o.Rule.Value = hiddenValue
-		}
-		return o.String()
-	case state.SetHealthHeader:
-		if o.Header.Value != "" {
-			o.Header.Value = hiddenValue
-		}
-		return o.String()
 	case state.SetNode:
 		word := "undrain"
 		if o.Drained {
@@ -98,5 +84,5 @@ func (h *Handler) opText(o state.Op) string {
 		}
 		return o.String() + " blacklist until " + end.Wall(h.Clock.At(now), now).Time().Format(time.DateTime)
 	}
-	return fmt.Sprint(o)
+	return withoutSecrets(fmt.Sprint(o))
 }

@@ -120,7 +120,7 @@ func (t *Tracker) Status() Status {
 			err = fmt.Errorf("it has not passed for %v", t.plan.bound())
 		}
 		if err != nil && (s.Err == nil || (errors.Is(s.Err, ErrPending) && !errors.Is(err, ErrPending))) {
-			s.Err = fmt.Errorf("%w %s: %w", cluster.ErrTrack, c.Text, err)
+			s.Err = fmt.Errorf("%w %s: %w", cluster.ErrTrack, c.Summary(), err)
 		}
 	}
 	return s
@@ -236,8 +236,8 @@ func (t *Tracker) update(c *check, change func()) {
 	switch {
 	case now == nil:
 		t.replan.Send() // there is an expiry to wait for
-		t.log.Info("tracked check is up", "track", c.Text)
+		t.log.Info("tracked check is up", "track", c.Summary())
 	case before == nil, errors.Is(before, ErrPending):
-		t.log.Warn("tracked check is down", "track", c.Text, "err", now)
+		t.log.Warn("tracked check is down", "track", c.Summary(), "err", now)
 	}
 }

@@ -273,7 +273,7 @@ func (h *Monitor) note(k checkedServer, r health.Result) {
 
 func (s *Service) checkName() string {
 	if cfg := s.config.Load(); cfg.check != nil {
-		return cfg.check.String()
+		return cfg.check.Summary()
 	}
 	return ""
 }

@@ -1,8 +1,12 @@
 package commands
 
 import (
+	"io"
+	"log/slog"
+	"strings"
 	"testing"
 
+	"pen/internal/admin/control"
 	"pen/internal/config"
 	"pen/state"
 )
@@ -26,16 +30,32 @@ func TestChangesHideWhatServersGetInHeaders(t *testing.T) {
 	}
 }
 
-func TestASummaryOfChangesHidesWhatServersGetInHeaders(t *testing.T) {
+func TestASummaryOfChangesHidesWhatServersGet(t *testing.T) {
 	for line, want := range map[string]string{
 		"header request set Authorization Bearer s3cr3t": "+ header request set Authorization (hidden)",
 		"service shop header request add Key s3cr3t":     "+ service shop header request add Key (hidden)",
 		"service shop health_header Key s3cr3t":          "+ service shop health_header Key (hidden)",
+		`health tcp AUTH\x20s3cr3t\r\n +OK`:              "+ health tcp (hidden)",
+		"service dns health udp s3cr3t ok":               "+ service dns health udp (hidden)",
+		"health https GET /up?key=s3cr3t 200":            "+ health https GET /up?(hidden)",
+		"health http /up 200":                            "+ health http /up 200",
+		"health tcp":                                     "+ health tcp",
 		"header request remove Key":                      "+ header request remove Key",
 		"header response set Key public":                 "+ header response set Key public",
 	} {
 		if got := ChangeSummary([]config.Difference{{Line: line, Second: true}}); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestTheLogHidesTheSecretOfARefusedCommand(t *testing.T) {
+	var log strings.Builder
+	h := &Handler{}
+	h.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	h.Daemon = alone{}
+	h.Handle(t.Context(), control.Peer{Level: control.Read}, "header  request set Key s3cr3t", io.Discard)
+	if got := log.String(); strings.Contains(got, "s3cr3t") || !strings.Contains(got, `msg=refused command="header  request set Key (hidden)"`) {
+		t.Errorf("got %q, want the refusal without the value", got)
 	}
 }
