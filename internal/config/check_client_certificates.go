@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 
 	"pen/state"
@@ -66,6 +67,33 @@ func (c *checks) targetCertificates(s *state.Service) {
 	own := setting{s, "ssl_crl_file", c}
 	if s.Listen.Text == "" && s.TLS.CRLFile != "" && !s.TLS.NamesCAs() && !own.isSameIn(own.verifiers()) {
 		c.refusef(position{s.Name, own.word, 0}, "ssl_crl_file needs the CAs that have signed it: name them here with ssl_ca_file")
+	}
+}
+
+// unaskedCAs reports the CAs of a service that ends TLS, if no line says whether its clients need a
+// certificate. Such CAs only complete the chain, and the service admits everybody. A command only gets a
+// warning, since the CAs must come before ssl_client_certificate.
+func (c *checks) unaskedCAs(s *state.Service) {
+	decides := func(o *state.Service) bool {
+		return o.TLS.AsksClients() || c.mentions(position{o.Name, "ssl_client_certificate", 0})
+	}
+	if !s.TLS.Enabled() || decides(s) || c.broken {
+		return
+	}
+	for _, word := range []string{"ssl_ca_file", "ssl_ca_path"} {
+		at, own := position{s.Name, word, 0}, setting{s, word, c}
+		line := c.writerOf(at)
+		if line == nil || !own.isOn() || c.ineffective[at] {
+			continue
+		}
+		if line.inherited && slices.ContainsFunc(c.View.Services, decides) {
+			continue
+		}
+		what := word + " alone admits every client: add `ssl_client_certificate require`, " +
+			"or `ssl_client_certificate off` if these CAs only complete the chain"
+		f := c.finding(line.context != InControl, line.Pos, inService(s.Name, what))
+		f.Idle = line.context == InControl
+		c.findings = append(c.findings, f)
 	}
 }
 

@@ -29,6 +29,7 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 		{site + "ssl_certificate a.pem; ssl_key a.key", "service a no ssl_certificate", "warning: after this command, service a: ssl_key"},
 		{mutual, "service a no ssl_certificate", "error: after this command, service a: ssl_ca_file has no effect without ssl_certificate"},
 		{mutual, "no service a", ""},
+		{named, "service a ssl_ca_file ca.pem", "warning: service a: ssl_ca_file alone admits every client"},
 		{named, "service b ssl_client_certificate require", "error: service a: route a.test: ssl_client_certificate of service b needs the clients' CAs"},
 		{named, "service b ssl_ca_file ca.pem", "warning: service b: ssl_ca_file has no effect without `ssl_client_certificate require`"},
 		{named + "ssl_ca_file ca.pem", "service b ssl_client_certificate require", ""},

@@ -107,13 +107,14 @@ func (c *checks) divertedCookie(at position, to, from *state.Service, earlier st
 	}
 }
 
-// divertedWithoutPrefix warns of a target that a route confines to the paths below a prefix.
+// divertedWithoutPrefix reports a target that a route confines to the paths below a prefix. That is a fault
+// unless the target has `path` or `auth` lines, which may close the other paths.
 func (c *checks) divertedWithoutPrefix(at position, to *state.Service) {
 	for _, from := range c.View.Services {
 		for _, pattern := range from.Routes.Patterns() {
 			if r := from.Routes[pattern]; r.To == to.Name && r.Prefix != "" {
-				c.warnf(at, "%s gives service %s every path, although route %s keeps requests below %s: close the others there with `path`, or use another service",
-					at.word, to.Name, pattern, r.Prefix)
+				c.reportf(len(to.Restrictions) == 0, at, "%s gives service %s every path, although route %s keeps requests below %s: "+
+					"close the others there with `path`, or use another service", at.word, to.Name, pattern, r.Prefix)
 				return
 			}
 		}

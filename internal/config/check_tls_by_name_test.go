@@ -44,10 +44,10 @@ func TestCheckOfClientCertificatesByName(t *testing.T) {
 		{byName + "; ssl_client_certificate request; ssl_ca_file /all" + adminTarget + ofStaff, ""},
 		{byName + ofStaff + adminTarget + "; ssl_client_certificate require", ""},
 		{byName + ofStaff + adminTarget + "; ssl_ca_file /staff", ""},
-		{byName + adminTarget + "; listen 8443; ssl_certificate /c; ssl_ca_file /chain", ""},
+		{byName + adminTarget + "; listen 8443; ssl_certificate /c; ssl_ca_file /chain; ssl_client_certificate off", ""},
 		{byName + adminTarget + "; ssl_client_certificate require", "needs the clients' CAs"},
 		{byName + adminTarget + "; ssl_ca_file /staff", "ssl_ca_file has no effect without `ssl_client_certificate require`"},
-		{byName + "; ssl_ca_file /staff" + adminTarget + "; ssl_ca_file /staff", "ssl_ca_file has no effect"},
+		{byName + "; ssl_ca_file /staff; ssl_client_certificate off" + adminTarget + "; ssl_ca_file /staff", "ssl_ca_file has no effect"},
 		{byName + ofStaff + adminTarget + "; ssl_crl_file /list", "ssl_crl_file has no effect without ssl_client_certificate"},
 		{byName + ofStaff + adminTarget + "; ssl_client_certificate require; ssl_crl_file /list", "needs the CAs that have signed it"},
 
@@ -104,6 +104,24 @@ func TestCheckOfPassthrough(t *testing.T) {
 		)
 	}
 	expectFindings(t, cases)
+}
+
+func TestCAsAloneAreRefused(t *testing.T) {
+	const (
+		site    = "service site; listen 443; ssl_certificate /c; server a 10.0.0.1:80"
+		other   = "; service other; listen 444; ssl_certificate /c; server a 10.0.0.1:80"
+		require = "; ssl_client_certificate require"
+	)
+	expectFindings(t, [][2]string{
+		{site + "; ssl_ca_file /staff", "service site: ssl_ca_file alone admits every client"},
+		{site + "; ssl_ca_path /cas", "service site: ssl_ca_path alone admits every client"},
+		{site + ofStaff + other + "; ssl_ca_file /staff", "service other: ssl_ca_file alone"},
+		{"defaults; ssl_ca_file /staff; " + site, "ssl_ca_file alone"},
+		{site + ofStaff, ""},
+		{site + "; ssl_ca_file /chain; ssl_client_certificate off", ""},
+		{"defaults; ssl_ca_file /staff; " + site + require + other, ""},
+		{"defaults; ssl_ca_file /staff; " + site + "; no ssl_ca_file" + other + require, ""},
+	})
 }
 
 // The last release stores such a target, and a holder of that release ignores its CAs.

@@ -103,7 +103,8 @@ func TestChecksOfDivert(t *testing.T) {
 
 		// The target gets every path.
 		{front + line + "route */api w strip, " + writer + "path /admin deny", "", false},
-		{front + line + "route */api w strip /v1, " + writer, "although route */api keeps requests below /v1", false},
+		{front + line + "route */api w strip /v1, " + writer, "although route */api keeps requests below /v1", true},
+		{front + line + "route */api w strip /v1, " + writer + "path /admin deny", "although route */api keeps requests below /v1", false},
 		{front + line + "route */api o strip /v1, " + writer + other, "", false},
 		{front + line + writer + "listen 81, http, route */admin o, " + other, "skips route */admin of service w", false},
 		{front + line + "route */admin o, " + writer + "listen 81, http, route */admin o, " + other, "", false},
