@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"pen/proxy/internal/dnsmatch"
+	"pen/proxy/internal/proxyproto"
 	"pen/proxy/internal/sock"
 	"pen/state"
 )
@@ -15,7 +16,17 @@ import (
 
 // isDNS reports whether a client's datagram to ln counts as a DNS query.
 func isDNS(settings *state.Settings, ln *listener, data []byte) bool {
-	return settings.UDPDNS || (detectsDNS(settings, ln) && dnsmatch.IsQuery(data))
+	return settings.UDPDNS || (detectsDNS(settings, ln) && dnsmatch.IsQuery(dnsMessageIn(data)))
+}
+
+// dnsMessageIn returns a client's datagram without the PROXY header that a proxy in front has added for
+// the server. The server's reply has no such header.
+func dnsMessageIn(data []byte) []byte {
+	_, size, err := proxyproto.ParseDatagram(data)
+	if err != nil {
+		return data
+	}
+	return data[size:]
 }
 
 // detectsDNS reports whether ln has DNS flows beside ordinary ones.
@@ -54,7 +65,7 @@ func (l *loop) noteQuery(c *conn, fl *flow, data []byte) {
 	now := l.sinceOrigin()
 	// Old queries expire, or a lost one would keep a busy flow open for good.
 	fl.queries.Expire(now - idleTimeout(c.frontend.settings.Load()))
-	fl.queries.Add(data, now)
+	fl.queries.Add(dnsMessageIn(data), now)
 	if len(fl.queries) >= burstSize {
 		l.enlargeBuffer(fl, c.half[serverSide].fd, true)
 	}

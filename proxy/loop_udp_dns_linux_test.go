@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"pen/proxy/internal/proxyproto"
 	"pen/proxy/internal/sock"
 	"pen/state"
 )
@@ -232,5 +233,17 @@ func TestOtherTrafficOnPort53GetsNoLateAnswer(t *testing.T) {
 
 	server.gets(client, query)
 	server.sends(from, answer)
+	client.expect(answer)
+}
+
+func TestDNSBehindAPassedProxyHeaderIsDetected(t *testing.T) {
+	query := dnsMessage(1, "www")
+	answer := query[:2] + "\x81" + query[3:]
+	stray := "\xff" + answer[1:]
+	header := string(proxyproto.AppendDatagram(nil, proxyproto.Addrs{}))
+	s, server := newDNS(t, loopback)
+	client := s.call()
+	s.detectDNS(53)
+	server.sends(server.gets(client, header+query), stray, answer)
 	client.expect(answer)
 }
