@@ -163,3 +163,22 @@ func TestASavedFileKeepsWhatDiffersFromTheImpliedLines(t *testing.T) {
 		equal(t, commands+": included", values(included.View), values(saved))
 	}
 }
+
+func TestASavedFileKeepsItsNumberedLists(t *testing.T) {
+	const file = "acl 1 deny 10.0.2.9; listen 80; client_acl 1; server 0 10.0.0.1:80"
+	saved, local := afterCommands(t, file, state.NewestLevel, "acl 2 permit 10.0.0.0/8"), planOf(t, file).Local
+	var text bytes.Buffer
+	if err := Write(&text, saved, local, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	complete, err := new(CommandLine).WithSavedDefaults(read(t, text.String()), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	changed := afterCommands(t, file, state.NewestLevel, "acl 1 deny 10.0.2.10; acl 3 deny 10.0.0.1")
+	reloaded, err := Planner{View: changed, Local: local, Rebuild: true}.Plan(t.Context(), complete)
+	if err != nil {
+		t.Fatal(err)
+	}
+	equal(t, "differences from the saved settings", Differences(saved, reloaded.View), []Difference(nil))
+}

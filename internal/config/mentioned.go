@@ -24,6 +24,9 @@ func subjectOf(service, word string) string {
 	return service + "/" + word
 }
 
+// subjectOfList returns the key that identifies an access list, which belongs to no service.
+func subjectOfList(name string) string { return "/acl " + name }
+
 // MentionedIn returns the settings that the statements name.
 func MentionedIn(statements []Statement) *Mentioned {
 	all := Mentioned{subjects: map[string]bool{}, omitted: map[string]bool{}}
@@ -41,7 +44,7 @@ func MentionedIn(statements []Statement) *Mentioned {
 		switch {
 		case len(s.Args) == 0:
 		case word == "acl":
-			word += " " + s.Args[0].Text
+			all.subjects[subjectOfList(s.List().String())] = true
 		case word == "header":
 			all.subjects[subjectOf(s.Service, s.subject().word)] = true
 		}

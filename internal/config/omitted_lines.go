@@ -90,4 +90,6 @@ func (o omittedLines) omits(line string) bool {
 }
 
 // omitsList reports whether an empty access list is left out.
-func (o omittedLines) omitsList(name string) bool { return o.hasFile && !o.subjects["/acl "+name] }
+func (o omittedLines) omitsList(name string) bool {
+	return o.hasFile && !o.subjects[subjectOfList(name)]
+}

@@ -28,7 +28,7 @@ func (c *CommandLine) WithSavedDefaults(file []Statement, clustered bool) ([]Sta
 	var text strings.Builder
 	text.WriteString(generated + "\n")
 	for i := range state.ACLs {
-		if !mentioned.subjects["/acl "+strconv.Itoa(i)] {
+		if !mentioned.subjects[subjectOfList(strconv.Itoa(i))] {
 			fmt.Fprintf(&text, "no acl %d\n", i)
 		}
 	}
