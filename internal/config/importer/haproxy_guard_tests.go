@@ -95,7 +95,7 @@ func (p *proxy) readGuardTest(s *statement, fetch, match string, args []string) 
 	case !ok:
 	case fetch == "method" && (a.match == "str" || a.match == "meth"):
 		return &test{methods: p.readMethods(s, a)}
-	case header != nil:
+	case header != nil && !p.h.editsRequestHeader(header[1]):
 		a.ignoresCase = a.ignoresCase || header[2] != ""
 		return &test{header: readHeaderTest(s, header[1], a)}
 	case users != nil && a.files == nil && (users[1] == "") == (len(a.values) == 0):

@@ -45,6 +45,10 @@ func TestRefusalsByMethodHeaderOrPasswordBecomeConditions(t *testing.T) {
 		{"a header and a method", "http-request deny if { hdr_sub(a) -i a } METH_PUT", []string{"!path /", closed}},
 		{"a header or a method", "http-request deny if { hdr_sub(a) -i a } or METH_PUT", []string{"!path /", closed}},
 		{"a header and an address", "http-request deny if { hdr_sub(a) -i a } !{ src 10.0.0.0/8 }", []string{"!path /", closed}},
+		{"a computed header", "http-request set-header A %[src,map_ip(m)]; http-request deny if { hdr_sub(a) -i x }", []string{"!path /", closed}},
+		{"a header by address", "http-request set-header A 1 if { src 10.0.0.0/8 }; http-request deny if { hdr(a) -m found }", []string{"!path /", closed}},
+		{"a deleted header", "http-request del-header A; http-request deny if { hdr(a) -m found }", []string{"!path /", closed}},
+		{"beside other headers", "http-request del-header B; http-response del-header A; http-request deny if { hdr(a) -m found }", []string{"deny if header a\n"}},
 		{"a text like a keyword", `http-request deny if { hdr_sub(a) -i "in b" }`, []string{"!path /", closed}},
 
 		{"a password", "http-request auth unless { http_auth(staff) }", []string{"\nauth basic staff.htpasswd\n", "pen does not start before staff.htpasswd"}},

@@ -49,6 +49,13 @@ func (p *proxy) headerAction(s *statement) bool {
 	return true
 }
 
+// editsRequestHeader reports whether any section changes that header of a request. A test of it may then be
+// about haproxy's value, while a condition of pen sees only the client's.
+func (h *haproxy) editsRequestHeader(name string) bool {
+	edits := func(r headerRule) bool { return !r.Response && strings.EqualFold(r.Name, name) }
+	return slices.ContainsFunc(h.proxies, func(p *proxy) bool { return slices.ContainsFunc(p.headers, edits) })
+}
+
 // computed stands for a value that pen cannot make.
 const computed = "%[]"
 
