@@ -38,8 +38,8 @@ func digestOf(key []byte) digest {
 	return sha256.Sum256(append(salted, key...))
 }
 
-// Parse reads lines of NAME KEY. A name may have several keys. A file without any is valid, and admits
-// nobody.
+// Parse reads lines of NAME KEY. A name may have several keys. A line with ! or * before either word is
+// locked, as in a password file, and admits nobody. A file without any key is valid.
 func Parse(contents []byte) (*File, error) {
 	f := &File{names: map[digest]string{}}
 	for number, line := range plaintext.Entries(contents) {
@@ -53,6 +53,9 @@ func Parse(contents []byte) (*File, error) {
 func (f *File) add(words []string) error {
 	if i := slices.IndexFunc(words, func(word string) bool { return word[0] == '#' }); i >= 0 {
 		words = words[:i]
+	}
+	if slices.ContainsFunc(words, isLocked) {
+		return nil
 	}
 	if len(words) != 2 || len(words[0]) > maxName || strings.ContainsFunc(words[0], unicode.IsControl) {
 		return errors.New("expected a name and a key, with a blank between them")
@@ -68,6 +71,8 @@ func (f *File) add(words []string) error {
 	f.names[sum] = name
 	return nil
 }
+
+func isLocked(word string) bool { return word[0] == '!' || word[0] == '*' }
 
 // Len returns the number of keys.
 func (f *File) Len() int { return len(f.names) }

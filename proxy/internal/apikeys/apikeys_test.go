@@ -8,7 +8,7 @@ import (
 
 const (
 	first  = "0123456789abcdef"
-	second = "!second/key+of=ann~"
+	second = "second!/key+of=ann~"
 	third  = "the-key-of-bob-0123"
 )
 
@@ -47,6 +47,14 @@ func TestKeyGivesItsName(t *testing.T) {
 	header := []byte("Bearer " + first)
 	if n := testing.AllocsPerRun(10, func() { f.Check(header) }); n != 0 {
 		t.Errorf("got %v allocations, want none", n)
+	}
+}
+
+func TestALockedLineAdmitsNobody(t *testing.T) {
+	for _, line := range []string{"ann !" + first, "ann *" + first, "!ann " + first, "ann ! " + first, "ann !"} {
+		if f := parsed(t, line+"\nbob "+second+" # !"); f.Len() != 1 {
+			t.Errorf("%q: got %d keys, want only that of bob", line, f.Len())
+		}
 	}
 }
 
