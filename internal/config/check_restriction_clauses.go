@@ -1,6 +1,7 @@
 package config
 
 import (
+	"path"
 	"slices"
 	"strings"
 
@@ -46,13 +47,24 @@ func (c *checks) whyNoAllowList(l state.List) string {
 	return ""
 }
 
-// clauseHeader refuses a header whose value an operator would take for that of pen, or of a gateway.
-func (c *checks) clauseHeader(at position, s *setting, condition state.Condition) {
-	if isInQuotes(condition.Text) {
-		c.refusef(at, "%s: the quotes in %s would be part of the text: remove them, also around several words", at.word, condition.Text)
-	} else {
+// clauseText refuses a text that was hardly meant literally, and so would match no client. A file of texts
+// can still have a file's name or a bar.
+func (c *checks) clauseText(at position, condition state.Condition) {
+	switch text := condition.Text; {
+	case isInQuotes(text):
+		c.refusef(at, "%s: the quotes in %s would be part of the text: remove them, also around several words", at.word, text)
+	case slices.Contains([]string{".txt", ".lst", ".list"}, path.Ext(text)):
+		c.refusef(at, "%s tests for the text %s: for the lines of that file, write `header %s in %[2]s`", at.word, text, condition.Header)
+	case strings.Contains(text, "|"):
+		c.refusef(at, "%s: %s is one text, not a regular expression: write a line for each, or list them in a file", at.word, text)
+	default:
 		c.headerPhrase(at, at.word, condition, "write a line for each, or list them in a file")
 	}
+}
+
+// clauseHeader refuses a header whose value an operator would take for that of pen, or of a gateway.
+func (c *checks) clauseHeader(at position, s *setting, condition state.Condition) {
+	c.clauseText(at, condition)
 	name, listeners := condition.Header, s.listeners()
 	isReserved := func(r state.Restriction) bool { return slices.ContainsFunc(r.Reserved(), condition.IsAbout) }
 	for _, on := range append(slices.Clip(listeners), s.Service) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"pen/internal/config"
 	"pen/state"
 )
 
@@ -84,5 +85,5 @@ func (h *Handler) opText(o state.Op) string {
 		}
 		return o.String() + " blacklist until " + end.Wall(h.Clock.At(now), now).Time().Format(time.DateTime)
 	}
-	return withoutSecrets(fmt.Sprint(o))
+	return config.WithoutSecrets(fmt.Sprint(o))
 }

@@ -39,6 +39,7 @@ func TestASummaryOfChangesHidesWhatServersGet(t *testing.T) {
 		"service dns health udp s3cr3t ok":               "+ service dns health udp (hidden)",
 		"health https GET /up?key=s3cr3t 200":            "+ health https GET /up?(hidden)",
 		"health http /up 200":                            "+ health http /up 200",
+		"path / deny if header Key s3cr3t":               "+ path / deny if header Key (hidden)",
 		"health tcp":                                     "+ health tcp",
 		"header request remove Key":                      "+ header request remove Key",
 		"header response set Key public":                 "+ header response set Key public",
