@@ -42,8 +42,8 @@ func TestAnEditTakesEffectEvenIfItRestoresAnOlderVersion(t *testing.T) {
 	}{
 		{"f", "include f", oneOf("timeout 1\n", "timeout 2\n", "timeout 3\n")},
 		{"f", "http / error_page 503 f", oneOf("a", "b", "c")},
-		{"f", "ssl_certificate a.pem / ssl_ca_file f", newCA},
-		{"cas/f", "ssl_certificate a.pem / ssl_ca_path cas", newCA},
+		{"f", "ssl_certificate a.pem / ssl_ca_file f" + chainOnly, newCA},
+		{"cas/f", "ssl_certificate a.pem / ssl_ca_path cas" + chainOnly, newCA},
 		{"f", "ssl_servers verify / ssl_servers_ca_file f", newCA},
 		{"f", "acme_ca_file f", newCA},
 	} {
@@ -124,10 +124,10 @@ func TestNoOlderVersionOfARenewedFileReturns(t *testing.T) {
 		return pair.cert + strings.Repeat("\n", n)
 	}
 	for lines, version := range map[string]func(*world, int) string{
-		"health redis / health_password_file f":         oneOf("a", "b", "c"),
-		"ssl_certificate f / ssl_key k":                 onlyCertificate,
-		"ssl_certificate f / ssl_key k / ssl_ca_file f": onlyCertificate,
-		"ssl_certificate a.pem / ssl_ca_file f":         func(w *world, _ int) string { return newKeyPair(w.t, time.Hour, "ca").both() },
+		"health redis / health_password_file f":                     oneOf("a", "b", "c"),
+		"ssl_certificate f / ssl_key k":                             onlyCertificate,
+		"ssl_certificate f / ssl_key k / ssl_ca_file f" + chainOnly: onlyCertificate,
+		"ssl_certificate a.pem / ssl_ca_file f" + chainOnly:         func(w *world, _ int) string { return newKeyPair(w.t, time.Hour, "ca").both() },
 	} {
 		withThreeVersions(t, "f", lines, version, func(w *world, versions []string) {
 			w.put("f", versions[1])
