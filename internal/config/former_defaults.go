@@ -1,10 +1,6 @@
 package config
 
-import (
-	"slices"
-
-	"pen/state"
-)
+import "pen/state"
 
 // Stored settings have the defaults of the release that has planned them. This file says which values
 // those were; package reload replaces them.
@@ -12,9 +8,12 @@ import (
 // editionKeyword is accepted because stored texts have it.
 var editionKeyword = Keyword{
 	Name: "edition", Kind: KindRead, Contexts: InFile, NotOriginal: true,
-	Args: []Arg{{Name: "YEAR", Type: TypeEnum, Among: []string{"2027", "2027.1"}}},
+	Args: []Arg{{Name: "YEAR", Type: TypeEnum, Among: []string{"2027", editionWithErrors}}},
 	Help: "no effect: every service has the same defaults",
 }
+
+// editionWithErrors is the edition that has implied http_errors.
+const editionWithErrors = "2027.1"
 
 // editionTracking is the value of `tracking` that an edition has stored, in seconds.
 const editionTracking = 3600
@@ -84,6 +83,14 @@ func (e EditionSetting) IsIn(v *state.View) bool {
 	return serviceOr(v, set.Service).Get(set.Option) == set.Value
 }
 
+// belongsTo reports whether the edition of that name has the setting. The empty name has none.
+func (e EditionSetting) belongsTo(edition string) bool {
+	if set, _ := e.Store.(state.Set); set.Option == state.OptHTTPErrors {
+		return edition == editionWithErrors
+	}
+	return edition != ""
+}
+
 // EditionSettings returns the protections that an edition gives the services of v, except for those that
 // a line mentions.
 func (m *Mentioned) EditionSettings(v *state.View) (all []EditionSetting) {
@@ -118,10 +125,10 @@ func (m *Mentioned) EditionSettings(v *state.View) (all []EditionSetting) {
 // EditionOps returns the operations that keep a node of the previous release as protected as it was. They
 // add to want, the settings of the files, what the seed has of an edition, or all of it if a line names one.
 func (m *Mentioned) EditionOps(want, seed *state.View) (ops []state.Op) {
-	hasEdition := m.subjects[subjectOf("", editionKeyword.Name)]
-	kept := slices.DeleteFunc(m.EditionSettings(want), func(e EditionSetting) bool { return !hasEdition && !e.IsIn(seed) })
-	for _, e := range kept {
-		ops = append(ops, e.Store)
+	for _, e := range m.EditionSettings(want) {
+		if e.IsIn(seed) || e.belongsTo(m.edition) {
+			ops = append(ops, e.Store)
+		}
 	}
 	return ops
 }

@@ -51,6 +51,9 @@ func (f State) stopsASite(op state.Op) bool {
 // although no line said so. It does not ask the verdicts again, in which a new server counts as passing.
 // Since the seed lacks such a default, a line that states it is a change, even at a start.
 func (f State) stillWithheld(plan *config.Plan, seed *state.View) (ops []state.Op) {
+	if seed.Level() >= allDefaults.Level {
+		return nil
+	}
 	for _, op := range cmp.Or(f.LastLines, plan.Mentioned).NewDefaults(seed, seed, &plan.Local) {
 		set := op.(state.Set)
 		mayWait := set.Option == state.OptHealthAllDown || set.Option == state.OptSinglePrimary
@@ -89,7 +92,7 @@ func (f State) DueDefaults(lines *config.Mentioned, l *config.Local, lastCheck L
 		return nil, nil
 	}
 	seed, err := LastFileSettings(f.View)
-	if err != nil || seed.Level() < ownDefaults.Level {
+	if err != nil || seed.Level() != ownDefaults.Level {
 		return nil, err
 	}
 	waiting := lines.NewDefaults(seed, seed, l) // elsewhere, a command has chosen `serve`

@@ -120,15 +120,40 @@ func TestSinglePrimaryWaitsWhereItMayStopASite(t *testing.T) {
 func TestADeletedLineIsNoWithheldDefault(t *testing.T) {
 	const site = twoServers + "health redis primary\n"
 	const lines = "no single_primary\nhealth_all_down serve"
-	n := started(t, config.Local{DataDir: "data"}, site+lines)
-	last := n.input(site + lines).Plan.Mentioned
+	fresh := started(t, config.Local{DataDir: "data"}, site+lines)
+	upgraded := storedByPreviousRelease(t, site+lines)
+	upgraded.rise(site + lines)
+	for name, n := range map[string]*node{"a new site": fresh, "an upgraded one": upgraded} {
+		n.reload(site) // without LastLines, as at a start
+		if got := n.health(); !got.SinglePrimary || got.AllDown != state.AllDownRefuse {
+			t.Errorf("%s: got %+v, want both defaults", name, got)
+		}
+	}
+}
+
+func TestADeletedLineCountsBesideAWithheldDefault(t *testing.T) {
+	const site = twoServers + "health redis primary\n"
+	const line = "health_all_down serve"
+	n := storedByPreviousRelease(t, site+line+"\nno single_primary")
+	n.rise(site + line)
+	last := n.input(site + line).Plan.Mentioned
 	in := n.input(site)
 	in.LastLines = last
 	ops, err := Ops(t.Context(), in)
 	n.must(err)
 	n.apply(ops...)
-	if got := n.health(); !got.SinglePrimary || got.AllDown != state.AllDownRefuse {
-		t.Errorf("got %+v, want both defaults", got)
+	if got := n.health(); got.SinglePrimary || got.AllDown != state.AllDownRefuse {
+		t.Errorf("got %+v, want only single_primary withheld", got)
+	}
+}
+
+func TestALineOfAnotherNodeIsNoWithheldDefault(t *testing.T) {
+	const site = twoServers + "health tcp\n"
+	n := started(t, config.Local{Cluster: "shop"}, site)
+	n.reload(site + "health_all_down serve")
+	n.applyDue(site)
+	if got := n.health().AllDown; got != state.AllDownServe {
+		t.Errorf("got health_all_down %d, want serve", got)
 	}
 }
 

@@ -117,7 +117,7 @@ func ChangeCount(merge []state.Op) int { return len(merge) - 1 }
 func SeedOf(v *state.View) (state.SetSeed, error) {
 	ops := state.Ops(v)
 	if v.Level() >= ownDefaults.Level {
-		ops = append(ops, ownDefaults)
+		ops = append(ops, defaultsMark(v.Level() < allDefaults.Level))
 	}
 	b, err := state.Command{Ops: ops}.Append(nil)
 	return state.SetSeed{Seed: b}, err

@@ -7,9 +7,20 @@ import (
 	"pen/state"
 )
 
-// ownDefaults is in a seed that has the defaults of this release. The previous release can read it, and
-// drops it when it stores a seed with its own defaults.
-var ownDefaults = state.SetLevel{Level: state.BaseLevel}
+// The level of a seed says which defaults it has. The previous release can read these operations, and drops
+// them when it stores a seed with its own defaults.
+var (
+	ownDefaults = state.SetLevel{Level: state.BaseLevel - 1} // those of this release, of which some may be withheld
+	allDefaults = state.SetLevel{Level: state.BaseLevel}     // none is withheld, so each other value is from a line
+)
+
+// defaultsMark returns the operation that says which defaults a seed of this release has.
+func defaultsMark(isAnyWithheld bool) state.SetLevel {
+	if isAnyWithheld {
+		return ownDefaults
+	}
+	return allDefaults
+}
 
 // NewDefaults returns the operations that give the settings of an earlier release the defaults of this
 // one, or none if they have them. lines are those of the files. It applies no edit of them.
@@ -19,8 +30,10 @@ func (f State) NewDefaults(lines *config.Mentioned, l *config.Local) ([]state.Op
 		return nil, err
 	}
 	ops := slices.DeleteFunc(lines.NewDefaults(f.View, seed, l), f.stopsASite)
-	inSeed := slices.DeleteFunc(lines.NewDefaults(seed, seed, l), f.stopsASite)
-	return withSeed(ops, seed, append(inSeed, ownDefaults))
+	inSeed := lines.NewDefaults(seed, seed, l)
+	mark := defaultsMark(slices.ContainsFunc(inSeed, f.stopsASite))
+	inSeed = slices.DeleteFunc(inSeed, f.stopsASite)
+	return withSeed(ops, seed, append(inSeed, mark))
 }
 
 // Rise returns the operations that go with a rise to state.NewestLevel: NewDefaults, the default that

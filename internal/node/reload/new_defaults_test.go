@@ -112,6 +112,13 @@ func TestAnEditionsProtectionsStayUntilTheRise(t *testing.T) {
 	}
 }
 
+func TestAnUnchangedFileOfTheFirstEditionIsNoEdit(t *testing.T) {
+	n := storedByPreviousRelease(t, webSite+strings.Replace(withEdition, "http_errors\n", "", 1))
+	if isEdit(t, n.input("edition 2027\n"+webSite)) {
+		t.Error("got an edit, want none")
+	}
+}
+
 func isEdit(t *testing.T, in Input) bool {
 	t.Helper()
 	edit, err := in.IsEdit(in.Plan)
