@@ -66,14 +66,18 @@ func (f *fileSettings) seedInto(s reload.State, plan *config.Plan, by string) (s
 	return state.Command{Time: f.clock.At(time.Now()), By: by, Ops: ops}, err
 }
 
+// newStateRefusal returns why no new state may begin with this node's file, or nil.
+func (f *fileSettings) newStateRefusal() error {
+	return cmp.Or(f.own.Load().refusal(), f.startRefusal)
+}
+
 // startCommand returns the command with which a start changes the state s. Of a file with faults, it
 // merges no edit. A new state is refused such a file.
 func (f *fileSettings) startCommand(s reload.State, plan *config.Plan) (state.Command, error) {
-	own := f.own.Load()
-	if err := cmp.Or(own.refusal(), f.startRefusal); err != nil && len(s.View.Seed) == 0 {
+	if err := f.newStateRefusal(); err != nil && len(s.View.Seed) == 0 {
 		return state.Command{}, err
 	}
-	isWithheld := own.withheldEdit(s) != nil
+	isWithheld := f.own.Load().withheldEdit(s) != nil
 	if isWithheld {
 		f.log.Warn("the file has errors, so the stored services stay as they are; see penctl doctor")
 	} else if len(s.View.Seed) == 0 || !usesRevisions(&plan.Local, s.View) {

@@ -175,7 +175,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 		},
 		AfterTransfer: m.afterTransfer,
 		WithRaise:     m.withRaise,
-		CannotFound:   d.file.own.Load().refusal(),
+		CannotFound:   d.file.newStateRefusal(),
 		Salvage:       d.revisions.Salvage,
 		Network:       d.host.Cluster,
 		Device:        d.host.Disk,

@@ -130,8 +130,8 @@ func TestNewSiteWithARefusedLineIsRefused(t *testing.T) {
 				s.awaitReply(t, s.Nodes[0], "no revision", "revisions")
 				s.refuses(t, s.Nodes[0], "apply site.conf", "site.conf:2:", "client_acl")
 			} else {
-				s.startsInVain(t)
-				s.startsInVain(t)
+				s.startsInVain(t, "client_acl")
+				s.startsInVain(t, "client_acl")
 			}
 			if server, _, err := s.Fetch(0); err == nil {
 				t.Errorf("a client is served by %s", server)
@@ -140,14 +140,21 @@ func TestNewSiteWithARefusedLineIsRefused(t *testing.T) {
 	}
 }
 
-// startsInVain starts all nodes. Each must end with an error that names the misplaced line.
-func (s *suite) startsInVain(t testing.TB) {
+// So does a fault of the machine, with which a cluster would form and never serve.
+func TestNewSiteWithoutItsCountriesIsRefused(t *testing.T) {
+	rig.Slow(t)
+	s := prepare(t, "geoip_db missing.mmdb", "acl far deny country SE", "client_acl far")
+	s.startsInVain(t, "match nobody")
+}
+
+// startsInVain starts all nodes. Each must end with an error that has the text.
+func (s *suite) startsInVain(t testing.TB, text string) {
 	t.Helper()
 	must(t, s.Start(s.Nodes...))
 	for _, n := range s.Nodes {
 		if status, ended := s.Pen(n).Wait(6 * rig.Patience); !ended || status == 0 {
 			t.Fatalf("%s: ended %t with status %d, want a failure", n.Name, ended, status)
 		}
-		s.says(t, n, "pen.cfg:", "client_acl")
+		s.says(t, n, "pen.cfg:", text)
 	}
 }
