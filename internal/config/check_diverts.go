@@ -50,10 +50,13 @@ func (c *checks) routesSkipDivert(at position, from, to *state.Service) {
 	}
 }
 
+// shareServer compares names too, so that a text has the same faults whether or not they are resolved.
 func shareServer(a, b *state.Service) bool {
 	return slices.ContainsFunc(a.Servers, func(one state.Server) bool {
-		return one.Usable() && slices.ContainsFunc(b.Servers, func(other state.Server) bool {
-			return other.Address == one.Address && other.Port == one.Port
+		return slices.ContainsFunc(b.Servers, func(other state.Server) bool {
+			sameName := one.Host != "" && one.Host == other.Host
+			sameAddress := one.Usable() && one.Address == other.Address
+			return one.Port == other.Port && (sameName || sameAddress)
 		})
 	})
 }

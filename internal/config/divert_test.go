@@ -152,3 +152,12 @@ func FuzzDivert(f *testing.F) {
 		}
 	})
 }
+
+func TestServersOfOneNameAreSharedBeforeTheyAreResolved(t *testing.T) {
+	service := func(host string, port uint16) *state.Service {
+		return &state.Service{Servers: []state.Server{{}, {Host: host, Port: port}}}
+	}
+	web := service("web1", 81)
+	got := []bool{shareServer(web, service("web1", 81)), shareServer(web, service("web1", 82)), shareServer(web, service("web2", 81))}
+	equal(t, "the same server, another port, another name", got, []bool{true, false, false})
+}
