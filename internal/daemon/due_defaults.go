@@ -19,6 +19,9 @@ func (d *daemon) applyDueDefaults(ctx context.Context) {
 		d.log.Warn("DNS on port 53 is not detected: run penctl cluster level", "err", err)
 	}
 	for wait.Sleep(ctx, dueDefaultsInterval) {
+		if err := d.detectDNSAlone(ctx); err != nil {
+			d.log.Debug("DNS on port 53 is not detected yet", "err", err)
+		}
 		if !slices.ContainsFunc(d.state.View().Services, servesWhenAllDown) || !d.leads() {
 			continue
 		}
@@ -31,10 +34,15 @@ func (d *daemon) applyDueDefaults(ctx context.Context) {
 // detectDNSAlone gives a standalone node the default of udp_dns. That needs a state level to which nothing
 // else may ever raise such a node.
 func (d *daemon) detectDNSAlone(ctx context.Context) error {
-	v := d.state.View()
-	if d.local.Load().Clustered() || v.Level() >= state.DetectDNSLevel {
+	if d.local.Load().Clustered() || d.state.View().Level() >= state.DetectDNSLevel {
 		return nil
 	}
+	// During a reload, the settings may be newer than the lines.
+	if !d.reloadMu.TryLock() {
+		return nil
+	}
+	defer d.reloadMu.Unlock()
+	v := d.state.View()
 	lines, err := d.file.sharedLines(v)
 	if err != nil {
 		return err
