@@ -10,6 +10,9 @@ var secrets = []*regexp.Regexp{
 	regexp.MustCompile(`()(?s)-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(?:-----END [A-Z0-9 ]*PRIVATE KEY-----|$)`),
 	regexp.MustCompile(`(\bheader[ \t]+request[ \t]+(?:set|add)[ \t]+\S+[ \t]+)(?:[^$\s][^\r\n]*|\$\w*[^\w\r\n][^\r\n]*)`), // all but one variable: servers' credentials have any name
 	regexp.MustCompile(`(\bhealth[_-]header[ \t=]+\S+[ \t]+)[^\r\n]+`),
+	regexp.MustCompile(`(\b(?:health|track[ \t=]+\S+)[ \t=]+(?:tcp|udp)[ \t]+)\S+`), // the text to send may be a login
+	regexp.MustCompile(`(\b(?:health|track[ \t=]+\S+)[ \t=]+https?[ \t][^?\r\n]*\?)\S+`),
+	regexp.MustCompile(`(\bif[ \t]+header[ \t]+\S+[ \t]+)[^\r\n]+`),
 	regexp.MustCompile(`(\bdivert[ \t=]+header[ \t]+\S+[ \t]+)\S+[ \t]+[^\r\n]+`), // a text may be a token for testers
 	regexp.MustCompile(`(\bno[ \t-]+divert[ \t=]+header[ \t]+\S+[ \t]+)[^\r\n]+`),
 	regexp.MustCompile(`(?im)((?:proxy-)?authorization:? *|(?:set-)?cookie: *)[^\r\n]+`),
