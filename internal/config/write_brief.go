@@ -80,6 +80,9 @@ func briefLines(s *state.Service, v *state.View, l *Local) (all []string) {
 		w.extensions(s)
 	}
 	w.optOut(s, v)
+	if s.TLS.Enabled() && s.TLS.NamesCAs() && !s.TLS.AsksClients() { // see checks.unaskedCAs
+		fmt.Fprintln(w, "ssl_client_certificate off")
+	}
 	_ = w.Flush() // into memory
 	for line := range strings.Lines(b.String()) {
 		all = append(all, briefServer(strings.TrimSuffix(line, "\n")))
