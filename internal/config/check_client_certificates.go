@@ -44,29 +44,6 @@ func (c *checks) asksByName(from *state.Service, name string, to *state.Service)
 		named.TLS.CAPath == to.TLS.CAPath
 }
 
-// pathsPastCertificate reports each route for a path of a name that requires a certificate, if the route's
-// own target does not. Browsers are refused there, but a client that gives its handshake another name is not.
-func (c *checks) pathsPastCertificate(from *state.Service) {
-	requiresBeyondListener := func(to *state.Service) bool {
-		return to.TLS.Client == state.ClientCertificateRequired && (requiresMore(to, from) || !from.TLS.AsksFor(&to.TLS))
-	}
-	if !from.TLS.Enabled() || !slices.ContainsFunc(c.View.Reachable(from), requiresBeyondListener) {
-		return
-	}
-	for _, r := range c.parsedRoutes(from) {
-		whole := c.wholeNameRoute(from, r.name)
-		named, to := c.View.Service(whole.To), c.View.Service(r.To)
-		if whole.To == "" || named == nil || to == nil {
-			continue
-		}
-		if requiresBeyondListener(named) && (requiresMore(named, to) || to.Name == from.Name) {
-			at := position{from.Name, "route " + r.pattern, 0}
-			c.refusef(at, "%s would bypass the certificate that service %s requires for this name: "+
-				"give service %s `ssl_client_certificate require` and the same CAs, or use another name", at.word, named.Name, to.Name)
-		}
-	}
-}
-
 // plainWay reports a way without TLS to a service that asks for certificates, unless it leads to a redirect.
 func (c *checks) plainWay(at position, from, to *state.Service) {
 	switch {

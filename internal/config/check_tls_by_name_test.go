@@ -51,15 +51,6 @@ func TestCheckOfClientCertificatesByName(t *testing.T) {
 		{byName + ofStaff + adminTarget + "; ssl_crl_file /list", "ssl_crl_file has no effect without ssl_client_certificate"},
 		{byName + ofStaff + adminTarget + "; ssl_client_certificate require; ssl_crl_file /list", "needs the CAs that have signed it"},
 
-		// A path of a name that requires a certificate.
-		{byName + "; route admin.test/api site" + adminTarget + ofStaff + siteTarget, "route admin.test/api would bypass the certificate that service admin requires"},
-		{tlsFront + "route *.test admin; route a.test/api site" + adminTarget + ofStaff + siteTarget, "route a.test/api would bypass"},
-		{tlsFront + "route *.test admin; route a.test site" + adminTarget + ofStaff + siteTarget, ""},
-		{byName + "; route */api site" + adminTarget + ofStaff + siteTarget, ""},
-		{byName + "; route admin.test/api site" + ofStaff + adminTarget + ofStaff + siteTarget, ""},
-		{byName + "; route admin.test/api site; ssl_client_certificate require; ssl_ca_file /all" + adminTarget + ofStaff + siteTarget, "would bypass"},
-		{byName + "; route admin.test/api site" + adminTarget + "; ssl_client_certificate request; ssl_ca_file /staff" + siteTarget, ""},
-
 		// A second way.
 		{byName + "; route admin.test/api site" + adminTarget + ofStaff + siteTarget + ofStaff, ""},
 		{byName + "; route www.test/admin admin" + adminTarget + ofStaff, "route www.test/admin: the handshake cannot know"},
@@ -131,6 +122,14 @@ func TestCAsAloneAreRefused(t *testing.T) {
 		{"defaults; ssl_ca_file /staff; " + site + require + other, ""},
 		{"defaults; ssl_ca_file /staff; " + site + "; no ssl_ca_file" + other + require, ""},
 	})
+}
+
+func TestTheBriefSettingsSayThatCAsOnlyCompleteTheChain(t *testing.T) {
+	p := planOf(t, "listen 443; ssl_certificate /c; ssl_ca_file /chain; ssl_client_certificate off")
+	var text strings.Builder
+	if err := WriteBrief(&text, p.View, p.Local); err != nil || !strings.Contains(text.String(), "\nssl_client_certificate off\n") {
+		t.Errorf("got %q, %v, want the line in it", text.String(), err)
+	}
 }
 
 // The last release stores such a target, and a holder of that release ignores its CAs.

@@ -18,15 +18,20 @@ var uncertified = http1.TextResponse(http.StatusForbidden, "this needs a valid c
 
 // DemandFor returns what the target of a server name asks of its clients, or nil.
 func (s *Service) DemandFor(name string) *certs.Demand {
-	r := s.rules.Load().router
-	if r == nil || !r.leadsToDemand {
-		return nil
-	}
-	match, _ := r.table.Find([]byte(name), nil) // an ambiguous name is refused later
-	if to := r.services[match.Service]; to != nil && to != s {
+	if to := s.rules.Load().router.targetOfName([]byte(name)); to != nil && to != s {
 		return to.rules.Load().demand
 	}
 	return nil
+}
+
+// targetOfName returns the target of the route for a whole name. It returns nil if there is none, or if no
+// target asks for certificates. r may be nil.
+func (r *router) targetOfName(name []byte) *Service {
+	if r == nil || !r.leadsToDemand {
+		return nil
+	}
+	match, _ := r.table.Find(name, nil) // an ambiguous name is refused later
+	return r.services[match.Service]
 }
 
 // demandOn returns the demand that the service makes on the clients of entry, beyond the entry's
@@ -77,35 +82,53 @@ func refusalBy(d *certs.Demand, result error) Reason {
 
 func requires(d *certs.Demand) bool { return d.Settings.Client == state.ClientCertificateRequired }
 
+// checkCertificateOfName refuses a request whose connection does not meet the demand of its host's target,
+// if a route for a path has chosen another one. Otherwise a handshake for another name would get past it.
+func (q *inquiry) checkCertificateOfName() {
+	if q.isAnswered() || !q.routed || !q.Connection.Secure {
+		return
+	}
+	named := q.entry.router.targetOfName(q.url.Host)
+	if named == nil || named == q.target.service {
+		return
+	}
+	if d := named.demandOn(q.Entry); d != nil {
+		q.enforce(named, d)
+	}
+}
+
 // checkCertificate refuses a request whose connection does not meet the target's demand, and notes whether
 // the target sees the certificate.
 func (q *inquiry) checkCertificate() {
 	if q.isAnswered() || q.target.demand == nil {
 		return
 	}
-	d, proof := q.target.service.demandOn(q.Entry), q.Connection.proof
-	if d == nil {
-		return
+	if d := q.target.service.demandOn(q.Entry); d != nil {
+		q.certified = q.enforce(q.target.service, d)
 	}
-	q.certified = false
-	listener := &q.entry.spec.TLS
+}
+
+// enforce answers a request that d, the demand of the service by, refuses. It reports whether the connection
+// has a certificate that is valid for that service.
+func (q *inquiry) enforce(by *Service, d *certs.Demand) (isValid bool) {
+	proof, listener := q.Connection.proof, &q.entry.spec.TLS
 	isOtherName := !q.url.IsFor([]byte(q.Connection.serverName))
 	if q.Connection.Secure && isOtherName && (!proof.ByListener() || !listener.AsksFor(&d.Settings)) {
 		q.misdirect()
-		return
+		return false
 	}
 	result := proof.Check(d, listener)
 	switch why := refusalBy(d, result); {
 	case result == nil:
-		q.certified = true
 	case !q.Connection.Secure && q.redirectsToTLS():
 	case q.Connection.Secure && (!proof.WasAskedFor(d) || (isOtherName && why == Unauthorized)):
 		q.misdirect()
 	case why != 0:
-		q.answer(q.target.service, why, uncertified)
+		q.answer(by, why, uncertified)
 		q.Err = result
 		q.Reconnect = q.Connection.Secure
 	}
+	return result == nil
 }
 
 // misdirect answers a request that needs a handshake for its own name. If the connection has had one, the

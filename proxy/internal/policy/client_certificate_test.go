@@ -104,6 +104,44 @@ func TestATargetJudgesTheCertificateOfEachRequest(t *testing.T) {
 	}
 }
 
+func TestTheCertificateOfANameCoversItsPaths(t *testing.T) {
+	dir, staff, others := t.TempDir(), certtest.NewAuthority(t, "staff", nil), certtest.NewAuthority(t, "others", nil)
+	ann, revoked, bob := staff.Issue("ann"), staff.Issue("eve"), others.Issue("bob")
+	ofStaff := "; ssl_ca_file " + certtest.WriteFile(t, dir, "staff.pem", staff.PEM())
+	ofOthers := "; ssl_ca_file " + certtest.WriteFile(t, dir, "others.pem", others.PEM())
+	list := "; ssl_crl_file " + certtest.WriteFile(t, dir, "list.pem", staff.CRL(1, revoked))
+	const (
+		front   = "acme a.test; header request set Who $client_cert_subject; route admin.test admin; route admin.test/api api; route www.test/api api"
+		require = "; ssl_client_certificate require"
+	)
+	targets := "; service api; " + server + "; service admin; " + server + require + ofStaff + list
+	for _, c := range []struct {
+		ofListener, name string
+		who              *certtest.Cert
+		host, want       string
+	}{
+		{"", "admin.test", ann, "admin.test", "api /api"},
+		{"", "www.test", nil, "www.test", "api /api"},
+		{"", "www.test", nil, "admin.test", "421 front"},
+		{"", "www.test", nil, "ADMIN.test.:443", "421 front"},
+		{"", "", nil, "admin.test", "421 front"},
+		{require + ofStaff, "www.test", ann, "admin.test", "api /api"},
+		{require + ofStaff, "admin.test", revoked, "admin.test", "403 admin"},
+		{require + ofStaff, "www.test", revoked, "admin.test", "403 admin"},
+		{require + ofOthers, "admin.test", bob, "admin.test", "403 admin"},
+		{require + ofOthers, "www.test", bob, "www.test", "api /api"},
+	} {
+		conn := newSite(t, front+c.ofListener+targets).connect(clerk)
+		conn.shakeHands(c.name, c.who)
+		got := conn.send("GET /api", "Host: "+c.host)
+		what := c.ofListener + ": " + c.host + " on " + c.name
+		equal(t, what, got.String(), c.want)
+		if got.status == 0 {
+			equal(t, what+": told", strings.Contains(got.head, "Who: CN="), c.ofListener != "")
+		}
+	}
+}
+
 func TestAPortWithoutTLSServesNoTargetThatRequiresACertificate(t *testing.T) {
 	const (
 		front   = server + "; route * admin; client_from X-Forwarded-For cdn"
