@@ -39,6 +39,9 @@ func (s *Statement) Judge(before *state.View, c state.Command, local *Local) Rep
 			"put it above that deny in the file, or remove the deny", s.List())
 		found = append(found, now.finding(true, Pos{}, what))
 	}
+	if s.addsDenyToException(before, after) {
+		found = append(found, now.finding(true, Pos{}, fmt.Sprintf(hiddenDeny, s.List())))
+	}
 	isClassic := s.isClassic() && (len(after.Services) == 1 || s.Keyword.Name == "timeout")
 	addsService := len(after.Services) > len(before.Services) // that changes nothing for the clients of the others
 	if isClassic || addsService || s.isEmergency() {
@@ -92,6 +95,16 @@ func (s *Statement) addsHiddenPermit(v *state.View) bool {
 	}
 	added, _ := parseEntries(s.texts(1)) // the command's operations were made from them
 	return slices.ContainsFunc(added, list.HidesPermit)
+}
+
+// addsDenyToException reports whether a command adds a deny that cannot match to a block list in use. Such
+// a list may have others, see checks.hiddenDenies.
+func (s *Statement) addsDenyToException(before, after *state.View) bool {
+	if s.Keyword.Name != "acl" || !after.IsOpenable(s.List()) || isClassicList(after, s.List()) {
+		return false
+	}
+	was, now := before.List(s.List()), after.List(s.List())
+	return was != nil && now != nil && isBlockList(now) && now.HiddenDenies() > was.HiddenDenies()
 }
 
 // isEmergency reports whether a command takes a server or its check out, which must always work.
