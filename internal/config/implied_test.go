@@ -146,7 +146,7 @@ func TestASavedFileKeepsWhatDiffersFromTheImpliedLines(t *testing.T) {
 			t.Fatal(err)
 		}
 		statements := read(t, text.String())
-		complete, err := new(CommandLine).WithSavedDefaults(statements, false)
+		complete, err := new(CommandLine).WithSavedDefaults(statements, saved, false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -171,7 +171,7 @@ func TestASavedFileKeepsItsNumberedLists(t *testing.T) {
 	if err := Write(&text, saved, local, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	complete, err := new(CommandLine).WithSavedDefaults(read(t, text.String()), false)
+	complete, err := new(CommandLine).WithSavedDefaults(read(t, text.String()), saved, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -181,4 +181,26 @@ func TestASavedFileKeepsItsNumberedLists(t *testing.T) {
 		t.Fatal(err)
 	}
 	equal(t, "differences from the saved settings", Differences(saved, reloaded.View), []Difference(nil))
+}
+
+func TestASavedFileEmptiesNoListOfAServiceThatStays(t *testing.T) {
+	const file = "listen 80; server 0 10.0.0.1:80"
+	now := planOf(t, "acl 4 permit 10.0.0.0/8; acl 5 permit 10.0.0.0/8; "+file+"; client_acl 5; service later; client_acl 4").View
+	withFile := planOf(t, file).Local
+	withFile.Mentioned = MentionedIn(read(t, "listen 80"))
+	for name, local := range map[string]Local{"omitted lists": withFile, "all lists": {}} {
+		var text bytes.Buffer
+		if err := Write(&text, planOf(t, file).View, local, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		complete, err := new(CommandLine).WithSavedDefaults(read(t, text.String()), now, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := Planner{View: now, Running: true}.Plan(t.Context(), complete)
+		if err != nil {
+			t.Fatal(err)
+		}
+		equal(t, name+": entries of lists 4 and 5", []int{len(p.View.ACL[4].Entries), len(p.View.ACL[5].Entries)}, []int{1, 0})
+	}
 }

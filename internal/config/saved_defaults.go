@@ -18,8 +18,9 @@ func Saved(file []Statement) bool {
 
 // WithSavedDefaults completes a saved file with the lines that Write has omitted, so that applying
 // it to running settings restores the saved ones. A setting that the command line names is left
-// alone. clustered decides the default hash. Other files are returned unchanged.
-func (c *CommandLine) WithSavedDefaults(file []Statement, clustered bool) ([]Statement, error) {
+// alone. So is a list that the file leaves empty, while a service of now that the file lacks uses it.
+// clustered decides the default hash. Other files are returned unchanged.
+func (c *CommandLine) WithSavedDefaults(file []Statement, now *state.View, clustered bool) ([]Statement, error) {
 	if !Saved(file) {
 		return file, nil
 	}
@@ -44,7 +45,35 @@ func (c *CommandLine) WithSavedDefaults(file []Statement, clustered bool) ([]Sta
 	for i := range defaults {
 		defaults[i].omitted = true
 	}
-	return slices.Concat(file, defaults), err
+	return withoutClearing(slices.Concat(file, defaults), listsOfOtherServices(file, now)), err
+}
+
+// listsOfOtherServices returns the lists in use by those services of v that a saved file lacks, and that
+// therefore stay.
+func listsOfOtherServices(file []Statement, v *state.View) map[state.List]bool {
+	lists, saved := map[state.List]bool{}, savedServices(file)
+	for _, s := range v.Services {
+		if slices.Contains(saved, s.Name) {
+			continue
+		}
+		for _, l := range s.Lists() {
+			lists[l] = true
+		}
+	}
+	return lists
+}
+
+// withoutClearing removes the saved lines that would leave one of the lists empty, which admits everybody.
+func withoutClearing(statements []Statement, lists map[state.List]bool) []Statement {
+	refilled := map[state.List]bool{}
+	for i := range statements {
+		if s := &statements[i]; s.Keyword.Name == "acl" && !s.No {
+			refilled[s.List()] = true
+		}
+	}
+	return slices.DeleteFunc(statements, func(s Statement) bool {
+		return s.Keyword.Name == "acl" && s.generated && lists[s.List()] && !refilled[s.List()]
+	})
 }
 
 // savedServices returns the names of the default service and of the services that have a block in a

@@ -43,7 +43,7 @@ func TestDNSIsDetectedOnPort53UnlessALineDecides(t *testing.T) {
 
 		statements := savedStatements(t, saved, c.file)
 		equal(t, what+": started from a saved file", dnsModeOf(plan(t, statements).View), c.want)
-		complete, err := new(CommandLine).WithSavedDefaults(statements, false)
+		complete, err := new(CommandLine).WithSavedDefaults(statements, state.New().View(), false)
 		if err != nil {
 			t.Fatal(err)
 		}

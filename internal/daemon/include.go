@@ -58,5 +58,5 @@ func (d *daemon) Include(ctx context.Context, by, file string, forced bool) erro
 
 // withSavedDefaults completes a file that `write` has saved with the defaults that it omits.
 func (d *daemon) withSavedDefaults(file []config.Statement) ([]config.Statement, error) {
-	return d.file.line.WithSavedDefaults(file, d.local.Load().Clustered())
+	return d.file.line.WithSavedDefaults(file, d.state.View(), d.local.Load().Clustered())
 }

@@ -32,7 +32,7 @@ func (n *node) inputWithDNS(text string, resolve config.Resolver) Input {
 	var err error
 	in.Statements, err = config.ParseFile(n.line.Local.File)
 	n.must(err)
-	in.Complete, err = n.line.WithSavedDefaults(in.Statements, n.local.Clustered())
+	in.Complete, err = n.line.WithSavedDefaults(in.Statements, in.View, n.local.Clustered())
 	n.must(err)
 	in.Plan, err = in.Planner.Plan(n.t.Context(), n.line.With(in.Statements))
 	n.must(err)
