@@ -41,7 +41,7 @@ func Parse(contents []byte) (*Set, error) {
 	var texts []string
 	total := 0
 	for number, line := range plaintext.Entries(contents) {
-		text := withoutComment(line)
+		text := unquoted(withoutComment(line))
 		texts = append(texts, text)
 		total += len(text)
 		switch {
@@ -49,8 +49,6 @@ func Parse(contents []byte) (*Set, error) {
 			return nil, fmt.Errorf("line %d: a text has at most %d bytes: put each on a line of its own", number, maxTextBytes)
 		case strings.ContainsFunc(text, isControl):
 			return nil, fmt.Errorf("line %d: a text has no control characters: save the file as plain text", number)
-		case isQuotedOrEscaped(text):
-			return nil, fmt.Errorf("line %d: quotes, or a backslash before a blank, would be part of the text: remove them", number)
 		case len(texts) > maxTexts, total > maxTotalBytes:
 			return nil, fmt.Errorf("line %d: a file has at most %d texts, of %d KiB together: shorten it", number, maxTexts, maxTotalBytes>>10)
 		}
@@ -60,11 +58,13 @@ func Parse(contents []byte) (*Set, error) {
 
 func isControl(r rune) bool { return r != '\t' && unicode.IsControl(r) }
 
-// isQuotedOrEscaped reports whether a text is written for another program, as in the lists for nginx.
-func isQuotedOrEscaped(text string) bool {
-	first, last := text[0], text[len(text)-1]
-	isQuoted := len(text) > 1 && first == last && (first == '"' || first == '\'')
-	return isQuoted || strings.Contains(text, `\ `)
+// unquoted removes the quotes around a text, and the backslash before each blank. Published lists have
+// them for nginx. Empty quotes stay, since the empty text would match everything.
+func unquoted(text string) string {
+	if last := len(text) - 1; last > 1 && text[0] == text[last] && (text[0] == '"' || text[0] == '\'') {
+		text = text[1:last]
+	}
+	return strings.ReplaceAll(text, `\ `, " ")
 }
 
 // withoutComment cuts a line at the first word that begins with #, as in a configuration file.

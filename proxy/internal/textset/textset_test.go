@@ -25,6 +25,16 @@ func TestFileHasATextOnEachLine(t *testing.T) {
 	}
 }
 
+func TestQuotesAndEscapedBlanksAreRemoved(t *testing.T) {
+	set, err := Parse([]byte(strings.Join([]string{`"a"`, `'b c' # d`, `e\ f`, `""`, `"`, `g="1"`, `h\i`}, "\n")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := strings.Join(set.Texts(), "|"), `"|""|a|b c|e f|g="1"|h\i`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestBoundsOfAFile(t *testing.T) {
 	longest := strings.Repeat("a", maxTextBytes) + "\n"
 	for file, want := range map[string]string{
@@ -32,12 +42,8 @@ func TestBoundsOfAFile(t *testing.T) {
 		strings.Repeat("a\n", maxTexts+1):                           "line 10001: a file has at most 10000 texts",
 		strings.Repeat(longest, maxTotalBytes/maxTextBytes):         "",
 		strings.Repeat(longest, maxTotalBytes/maxTextBytes) + "a\n": "line 513: a file has at most 10000 texts, of 256 KiB",
-		"\n\na" + longest:   "line 3: a text has at most 512 bytes",
-		"a\n\"GPTBot\"":     "line 2: quotes",
-		"'GPTBot' # x":      "line 1: quotes",
-		`Sogou\ web`:        "line 1: quotes, or a backslash",
-		"\"\nv=\"1\"\na\\b": "",
-		"a\x00b":            "line 1: a text has no control characters",
+		"\n\na" + longest: "line 3: a text has at most 512 bytes",
+		"a\x00b":          "line 1: a text has no control characters",
 	} {
 		_, err := Parse([]byte(file))
 		if (err == nil) != (want == "") || (err != nil && !strings.HasPrefix(err.Error(), want)) {
