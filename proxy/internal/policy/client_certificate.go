@@ -83,13 +83,14 @@ func refusalBy(d *certs.Demand, result error) Reason {
 func requires(d *certs.Demand) bool { return d.Settings.Client == state.ClientCertificateRequired }
 
 // checkCertificateOfName refuses a request whose connection does not meet the demand of its host's target,
-// if a route for a path has chosen another one. Otherwise a handshake for another name would get past it.
+// if a route for a path has chosen another one. Otherwise a handshake for another name, or a port without TLS,
+// would get past it.
 func (q *inquiry) checkCertificateOfName() {
-	if q.isAnswered() || !q.routed || !q.Connection.Secure {
+	if q.isAnswered() || !q.routed {
 		return
 	}
 	named := q.entry.router.targetOfName(q.url.Host)
-	if named == nil || named == q.target.service {
+	if named == nil || named == q.target.service || q.isRoutedChallenge(q.url.Path) {
 		return
 	}
 	if d := named.demandOn(q.Entry); d != nil {
@@ -120,7 +121,7 @@ func (q *inquiry) enforce(by *Service, d *certs.Demand) (isValid bool) {
 	result := proof.Check(d, listener)
 	switch why := refusalBy(d, result); {
 	case result == nil:
-	case !q.Connection.Secure && q.redirectsToTLS():
+	case !q.Connection.Secure && q.redirectsToTLS(by):
 	case q.Connection.Secure && (!proof.WasAskedFor(d) || (isOtherName && why == Unauthorized)):
 		q.misdirect()
 	case why != 0:
@@ -138,18 +139,18 @@ func (q *inquiry) misdirect() {
 	q.Reconnect = q.url.IsFor([]byte(q.Connection.serverName))
 }
 
-// redirectsToTLS answers a request without TLS by the `redirect https` of its target or entry, and reports
-// whether there is one.
-func (q *inquiry) redirectsToTLS() bool {
+// redirectsToTLS answers a request without TLS by the `redirect https` of the service by, or else of the
+// entry. It reports whether there is one.
+func (q *inquiry) redirectsToTLS(by *Service) bool {
 	if q.Parser.IsHTTPS() {
 		return false
 	}
-	if q.target.spec.HTTP.RedirectPort == 0 {
-		if q.entry.spec.HTTP.RedirectPort == 0 {
-			return false
+	for _, s := range []*Service{by, q.Entry} {
+		if port := s.backend.Spec().HTTP.RedirectPort; port != 0 {
+			q.aimAt(s)
+			q.redirectToHTTPS(port)
+			return true
 		}
-		q.aimAt(q.Entry)
 	}
-	q.redirectToHTTPS(q.target.spec.HTTP.RedirectPort)
-	return true
+	return false
 }

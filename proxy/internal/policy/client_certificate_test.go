@@ -170,6 +170,17 @@ func TestAPortWithoutTLSServesNoTargetThatRequiresACertificate(t *testing.T) {
 	newSite(t, front+"; redirect https"+admin+require).expect("403 admin", cdn, "GET /", "X-Forwarded-For: "+clerk, "X-Forwarded-Proto: https")
 }
 
+func TestAPortWithoutTLSServesNoPathOfANameThatRequiresACertificate(t *testing.T) {
+	const (
+		routes  = "route * admin; route */api api; route */.well-known/acme-challenge api"
+		targets = "; service api; " + server + "; service admin; " + server + "; ssl_client_certificate require"
+	)
+	newSite(t, routes+targets).expect("403 admin", clerk, "GET /api")
+	newSite(t, routes+"; redirect https"+targets).expect("301 front", clerk, "GET /api")
+	newSite(t, routes+targets+"; redirect https").expect("301 admin", clerk, "GET /api")
+	newSite(t, routes+targets).expect("api "+ownChallenge, clerk, "GET "+ownChallenge)
+}
+
 func TestWhoPassesThrough(t *testing.T) {
 	const (
 		front = "acme a.test; route vault.test vault passthrough; route www.test app"

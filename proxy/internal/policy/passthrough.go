@@ -42,7 +42,7 @@ func (s *Service) PassThrough(client netip.Addr, name []byte, isTLS bool) (*Serv
 
 // answerUnopened answers a request for a name that has `passthrough`.
 func (q *inquiry) answerUnopened() {
-	if !q.redirectsToTLS() {
+	if !q.redirectsToTLS(q.target.service) {
 		q.misdirect()
 	}
 }
