@@ -106,7 +106,8 @@ func (n standaloneNode) record(ctx context.Context, c state.Command) (state.Resu
 func (n standaloneNode) withLevel(c state.Command) (state.Command, error) {
 	now := n.View()
 	need := now.LevelFor(c.Ops)
-	if now.Index == 0 || slices.Contains(c.Ops, state.Op(state.SetLevel{Level: state.NewestLevel})) {
+	isAskedFor := slices.Contains(c.Ops, state.Op(state.SetLevel{Level: state.NewestLevel}))
+	if now.Index == 0 || isAskedFor || opensTunnel(now, c) {
 		need = state.NewestLevel
 	}
 	if need <= now.Level() {
@@ -125,6 +126,22 @@ func (n standaloneNode) withLevel(c state.Command) (state.Command, error) {
 	more, err := n.daemon.file.rise(after)
 	c.Ops = append(c.Ops, more...)
 	return c, err
+}
+
+// opensTunnel reports whether a named service would begin to pass CONNECT on after c, only because the level
+// is too low to say otherwise. The service default may be that of a classic pen, which tunnels anyway.
+func opensTunnel(now *state.View, c state.Command) bool {
+	if now.Level() >= state.ConnectLevel {
+		return false
+	}
+	after, err := now.Preview(c)
+	if err != nil {
+		return false // the change reports it
+	}
+	return slices.ContainsFunc(after.Services, func(s *state.Service) bool {
+		before := now.Service(s.Name)
+		return s.Name != state.DefaultService && s.IsBareHTTP() && (before == nil || !before.IsBareHTTP())
+	})
 }
 
 func (n standaloneNode) counters(m metrics.Sink) {
