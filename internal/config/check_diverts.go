@@ -72,7 +72,7 @@ func (c *checks) divertCondition(at position, condition state.Condition, from, t
 	switch name := condition.Header; {
 	case dropsHeader(from, name):
 		c.refusef(at, "%s can never match, since a client's %s is dropped: test another header, or write `http_forwarded append` behind a trusted proxy", at.word, name)
-	case hasRequestRule(from, name, state.HeaderSet, state.HeaderAdd):
+	case hasRequestRule(from, name, state.HeaderSet, state.HeaderAdd) && !condition.IsAbout("Host"):
 		c.refusef(at, "%s: this service sets %s, and divert would see only what the client has sent: test another header", at.word, name)
 	}
 }

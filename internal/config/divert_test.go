@@ -115,6 +115,8 @@ func TestChecksOfDivert(t *testing.T) {
 		{front + asks + "divert header X-Canary w, " + writer + gateway, "", false},
 		{front + "divert header X-Forwarded-Host a w, " + writer, "X-Forwarded-Host is dropped", true},
 
+		{front + "header request set Host app, divert header Host beta w, " + writer, "", false},
+
 		// Cookies.
 		{front + "cookie pin, " + line + writer + "cookie pin", "default and w both set the cookie pin", true},
 		{front + line + "divert method POST o, " + writer + "cookie pin, " + other + "cookie pin", "w and o both set the cookie pin", true},

@@ -116,7 +116,7 @@ func (c *checks) neverChosen(s *state.Service) {
 
 // ignoredWeights reports weights that differ although the method does not look at them.
 func (c *checks) ignoredWeights(s *state.Service) {
-	why := "add weighted_roundrobin"
+	why := "write `balance weighted_roundrobin`, or remove them"
 	switch {
 	case Direct(s), s.Prio && len(s.Discoveries) > 0:
 		return
