@@ -177,7 +177,7 @@ func (d *daemon) mergeFile(ctx context.Context, by string, file reload.Input, fo
 		if err != nil {
 			return nil, err
 		}
-		differs, local := slices.ContainsFunc(ops, changesSettings), d.applyReload(plan, file.Complete)
+		differs, local := needsQuorum(ops, now, plan), d.applyReload(plan, file.Complete)
 		alone := d.hooks.lacksQuorum() && (!differs || d.hooks.maySkipShared(plan))
 		if !alone {
 			err = d.Change(ctx, by, ops, local, forced)
@@ -196,6 +196,21 @@ func (d *daemon) mergeFile(ctx context.Context, by string, file reload.Input, fo
 		}
 	}
 	return nil, errors.New("other reloads keep interfering: try again")
+}
+
+// needsQuorum reports whether the operations that merge a plan change more settings than the new defaults of
+// this release, which can wait.
+func needsQuorum(ops []state.Op, now reload.State, plan *config.Plan) bool {
+	defaults, _ := now.NewDefaults(plan.Mentioned, &plan.Local) // the merge has reported any error
+	count := func(all []state.Op) (n int) {
+		for _, op := range all {
+			if changesSettings(op) {
+				n++
+			}
+		}
+		return n
+	}
+	return count(ops) > count(defaults)
 }
 
 // changesSettings reports whether an operation does more than keep track of the files.

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"time"
 
@@ -52,7 +51,7 @@ func (d *daemon) CheckReload(ctx context.Context, forced bool) (reply []string, 
 	if len(words) > 0 {
 		reply = append(reply, strings.Join(words, ", ")+": changed too; the reload will say if that needs a restart")
 	}
-	if err := d.committer.changeable(forced); err != nil && slices.ContainsFunc(ops, changesSettings) {
+	if err := d.committer.changeable(forced); err != nil && needsQuorum(ops, now, file.Plan) {
 		notice.Warn(ctx, "the shared settings cannot be changed now: %v", err)
 	}
 	if len(reply) == 0 {

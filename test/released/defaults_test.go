@@ -4,6 +4,7 @@ package released
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -39,6 +40,20 @@ func TestSitesGetTheNewDefaults(t *testing.T) {
 			s.hasNewDefaults(p, "after a reload")
 		}
 	})
+}
+
+// The new defaults need a quorum, but must not keep the survivor of a pair from reloading its own lines.
+func TestTheSurvivorOfAnUpgradedPairReloads(t *testing.T) {
+	t.Parallel()
+	rig.NeedRoot(t)
+	s := sites[slices.IndexFunc(sites, func(s siteSample) bool { return s.name == "pair-plain" })]
+	p, _ := s.unpack(t)
+	must(t, p.c.Start(p.Nodes...))
+	p.awaitHolder()
+	p.c.Pen(p.Nodes[1]).Signal(syscall.SIGKILL)
+	p.until(p.Nodes[0], "HOLDER(fallback)", "cluster")
+	p.ask(p.Nodes[0], "reload", "check")
+	p.ask(p.Nodes[0], "reload")
 }
 
 // raiseLevel raises the state to the newest level, and waits until all nodes have it.
