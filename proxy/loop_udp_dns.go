@@ -19,14 +19,16 @@ func isDNS(settings *state.Settings, ln *listener, data []byte) bool {
 	return settings.UDPDNS || (detectsDNS(settings, ln) && dnsmatch.IsQuery(dnsMessageIn(data)))
 }
 
-// dnsMessageIn returns a client's datagram without the PROXY header that a proxy in front has added for
-// the server. The server's reply has no such header.
+// dnsMessageIn returns a client's datagram without the PROXY headers that proxies in front have added for
+// the server. nginx sends version 1 even over UDP. The server's reply has no such header.
 func dnsMessageIn(data []byte) []byte {
-	_, size, err := proxyproto.ParseDatagram(data)
-	if err != nil {
-		return data
+	for {
+		_, size, err := proxyproto.Parse(data)
+		if err != nil || size == 0 {
+			return data
+		}
+		data = data[size:]
 	}
-	return data[size:]
 }
 
 // detectsDNS reports whether ln has DNS flows beside ordinary ones.

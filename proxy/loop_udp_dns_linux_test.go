@@ -240,10 +240,12 @@ func TestDNSBehindAPassedProxyHeaderIsDetected(t *testing.T) {
 	query := dnsMessage(1, "www")
 	answer := query[:2] + "\x81" + query[3:]
 	stray := "\xff" + answer[1:]
-	header := string(proxyproto.AppendDatagram(nil, proxyproto.Addrs{}))
+	v1, v2 := "PROXY TCP4 192.0.2.1 192.0.2.2 1024 53\r\n", string(proxyproto.AppendDatagram(nil, proxyproto.Addrs{}))
 	s, server := newDNS(t, loopback)
 	client := s.call()
 	s.detectDNS(53)
-	server.sends(server.gets(client, header+query), stray, answer)
-	client.expect(answer)
+	for _, headers := range []string{v1, v2, v1 + v2} {
+		server.sends(server.gets(client, headers+query), stray, answer)
+		client.expect(answer)
+	}
 }
