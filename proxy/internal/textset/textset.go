@@ -59,9 +59,11 @@ func Parse(contents []byte) (*Set, error) {
 func isControl(r rune) bool { return r != '\t' && unicode.IsControl(r) }
 
 // unquoted removes the quotes around a text, and the backslash before each blank. Published lists have
-// them for nginx. Empty quotes stay, since the empty text would match everything.
+// them for nginx. Quotes around nothing but blanks stay, since that text would match nearly everybody.
 func unquoted(text string) string {
-	if last := len(text) - 1; last > 1 && text[0] == text[last] && (text[0] == '"' || text[0] == '\'') {
+	last := len(text) - 1
+	isQuoted := last > 0 && text[0] == text[last] && (text[0] == '"' || text[0] == '\'')
+	if isQuoted && strings.TrimSpace(text[1:last]) != "" {
 		text = text[1:last]
 	}
 	return strings.ReplaceAll(text, `\ `, " ")

@@ -26,11 +26,11 @@ func TestFileHasATextOnEachLine(t *testing.T) {
 }
 
 func TestQuotesAndEscapedBlanksAreRemoved(t *testing.T) {
-	set, err := Parse([]byte(strings.Join([]string{`"a"`, `'b c' # d`, `e\ f`, `""`, `"`, `g="1"`, `h\i`}, "\n")))
+	set, err := Parse([]byte(strings.Join([]string{`"a"`, `'b c' # d`, `e\ f`, `""`, `" "`, `"`, `g="1"`, `h\i`}, "\n")))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := strings.Join(set.Texts(), "|"), `"|""|a|b c|e f|g="1"|h\i`; got != want {
+	if got, want := strings.Join(set.Texts(), "|"), `"|" "|""|a|b c|e f|g="1"|h\i`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
