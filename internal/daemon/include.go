@@ -40,6 +40,11 @@ func (d *daemon) Include(ctx context.Context, by, file string, forced bool) erro
 	if err != nil {
 		return err
 	}
+	if saved {
+		if err := (reload.State{View: now}).KeepWithheld(plan); err != nil {
+			return err
+		}
+	}
 	if err := d.process(ctx, now).Reload(plan, statements); err != nil {
 		return err
 	}

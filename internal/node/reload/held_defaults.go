@@ -41,7 +41,7 @@ func (f State) stopsASite(op state.Op) bool {
 	case state.OptHealthAllDown:
 		return servesFailed
 	case state.OptSinglePrimary:
-		return servesFailed || n+inMaint > 1
+		return servesFailed || n+inMaint != 1
 	default:
 		return false
 	}
@@ -64,6 +64,19 @@ func (f State) stillWithheld(plan *config.Plan, seed *state.View) (ops []state.O
 		}
 	}
 	return ops
+}
+
+// KeepWithheld takes the withheld defaults back out of a plan that was made on top of f.View. A file of `write`
+// asks for the default of each line that it omits, and the previous release has omitted its own.
+func (f State) KeepWithheld(plan *config.Plan) error {
+	seed, err := LastFileSettings(f.View)
+	if err != nil {
+		return err
+	}
+	ops := f.stillWithheld(plan, seed)
+	plan.Ops = append(plan.Ops, ops...)
+	plan.View, err = plan.View.Preview(state.Command{Ops: ops})
+	return err
 }
 
 // A LastCheck reports whether this node's last check of the server in a slot has passed, and whether there was one.

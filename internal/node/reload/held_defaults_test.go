@@ -147,6 +147,35 @@ func TestADeletedLineCountsBesideAWithheldDefault(t *testing.T) {
 	}
 }
 
+func TestASavedFileOfThePreviousReleaseEndsNoWait(t *testing.T) {
+	const site = twoServers + "health redis primary\n"
+	n := storedByPreviousRelease(t, site+"no single_primary\nhealth_all_down serve")
+	n.verdicts("refused", "refused")
+	for range 2 {
+		n.reload(savedHead + site)
+		if got := n.health(); got.SinglePrimary || got.AllDown != state.AllDownServe {
+			t.Errorf("got %+v, want both defaults withheld", got)
+		}
+	}
+
+	fresh := started(t, config.Local{DataDir: "data"}, savedHead+site)
+	fresh.apply(state.Set{Option: state.OptHealthAllDown, Value: state.Int(int(state.AllDownServe))})
+	fresh.reload(savedHead + site)
+	if got := fresh.health().AllDown; got != state.AllDownRefuse {
+		t.Errorf("got health_all_down %d after a command, want the saved refuse", got)
+	}
+}
+
+func TestSinglePrimaryWaitsWhileNoServerPasses(t *testing.T) {
+	const site = twoServers + "health redis primary\nhealth_all_down refuse\n"
+	n := storedByPreviousRelease(t, site+"no single_primary")
+	n.verdicts("refused", "refused")
+	n.reload(site)
+	if n.health().SinglePrimary {
+		t.Error("got single_primary, although both servers may be poolers")
+	}
+}
+
 func TestALineOfAnotherNodeIsNoWithheldDefault(t *testing.T) {
 	const site = twoServers + "health tcp\n"
 	n := started(t, config.Local{Cluster: "shop"}, site)
