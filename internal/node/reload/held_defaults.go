@@ -47,19 +47,30 @@ func (f State) stopsASite(op state.Op) bool {
 	}
 }
 
-// stillWithheld returns the operations that take those defaults back out of a plan which the seed lacks
-// although no line said so. It does not ask the verdicts again, in which a new server counts as passing.
-// Since the seed lacks such a default, a line that states it is a change, even at a start.
-func (f State) stillWithheld(plan *config.Plan, seed *state.View) (ops []state.Op) {
+// waiting returns the implied operations that the seed or the settings lack because they are withheld. Once
+// the seed has the defaults of this release, it does not ask the verdicts again, in which a new server counts
+// as passing.
+func (f State) waiting(lines *config.Mentioned, seed *state.View, l *config.Local) []state.Op {
 	if seed.Level() >= allDefaults.Level {
 		return nil
 	}
-	for _, op := range cmp.Or(f.LastLines, plan.Mentioned).NewDefaults(seed, seed, &plan.Local) {
-		set := op.(state.Set)
-		mayWait := set.Option == state.OptHealthAllDown || set.Option == state.OptSinglePrimary
-		waits := seed.Level() >= ownDefaults.Level || f.stopsASite(op)
-		if mayWait && waits && slices.Contains(plan.Implied, op) {
-			set.Value = seed.Service(set.Service).Get(set.Option)
+	inSeed := lines.NewDefaults(seed, seed, l)
+	inForce := lines.NewDefaults(f.View, seed, l) // commands may have added a check, or a service
+	return slices.DeleteFunc(slices.Concat(inSeed, inForce), func(op state.Op) bool {
+		option := op.(state.Set).Option
+		mayWait := option == state.OptHealthAllDown || option == state.OptSinglePrimary
+		return !mayWait || (seed.Level() < ownDefaults.Level && !f.stopsASite(op))
+	})
+}
+
+// stillWithheld returns the operations that take the waiting defaults back out of a plan. Since the seed lacks
+// such a default, a line that states it is a change, even at a start.
+func (f State) stillWithheld(plan *config.Plan, seed *state.View) (ops []state.Op) {
+	former := state.Defaults()
+	for _, op := range f.waiting(cmp.Or(f.LastLines, plan.Mentioned), seed, &plan.Local) {
+		if slices.Contains(plan.Implied, op) {
+			set := op.(state.Set)
+			set.Value = former.Get(set.Option)
 			ops = append(ops, set)
 		}
 	}

@@ -166,6 +166,30 @@ func TestASavedFileOfThePreviousReleaseEndsNoWait(t *testing.T) {
 	}
 }
 
+func TestTheDefaultsWaitForACheckThatACommandHasAdded(t *testing.T) {
+	const checked = twoServers + "health redis primary\n"
+	for name, texts := range map[string][]string{
+		"saved before the upgrade": {savedHead + checked},
+		"added to the file later":  {twoServers, twoServers, checked, checked},
+	} {
+		n := storedByPreviousRelease(t, twoServers)
+		n.apply(state.Set{Option: state.OptHealth, Value: state.Text("redis primary")})
+		n.verdicts("refused", "refused")
+		for _, text := range texts {
+			n.reload(text)
+		}
+		if got := n.health(); got.SinglePrimary || got.AllDown != state.AllDownServe {
+			t.Errorf("%s: got %+v, want both defaults withheld", name, got)
+		}
+	}
+
+	n := storedByPreviousRelease(t, twoServers)
+	n.reload(checked)
+	if got := n.health(); !got.SinglePrimary || got.AllDown != state.AllDownRefuse {
+		t.Errorf("a new check: got %+v, want both defaults", got)
+	}
+}
+
 func TestSinglePrimaryWaitsWhileNoServerPasses(t *testing.T) {
 	const site = twoServers + "health redis primary\nhealth_all_down refuse\n"
 	n := storedByPreviousRelease(t, site+"no single_primary")

@@ -30,9 +30,8 @@ func (f State) NewDefaults(lines *config.Mentioned, l *config.Local) ([]state.Op
 		return nil, err
 	}
 	ops := slices.DeleteFunc(lines.NewDefaults(f.View, seed, l), f.stopsASite)
-	inSeed := lines.NewDefaults(seed, seed, l)
-	mark := defaultsMark(slices.ContainsFunc(inSeed, f.stopsASite))
-	inSeed = slices.DeleteFunc(inSeed, f.stopsASite)
+	inSeed := slices.DeleteFunc(lines.NewDefaults(seed, seed, l), f.stopsASite)
+	mark := defaultsMark(len(f.waiting(lines, seed, l)) > 0)
 	return withSeed(ops, seed, append(inSeed, mark))
 }
 

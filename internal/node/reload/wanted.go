@@ -12,12 +12,11 @@ import (
 // limits and server weights, unless the plan sets them. Lines without a number keep the one that they
 // have.
 func (f State) wanted(plan *config.Plan, seed *state.View) (*state.View, error) {
-	withheld := f.stillWithheld(plan, seed)
-	ops := []state.Op{defaultsMark(len(withheld) > 0)}
+	ops := []state.Op{defaultsMark(len(f.waiting(plan.Mentioned, seed, &plan.Local)) > 0)}
 	for _, limit := range plan.DefaultLimits {
 		ops = append(ops, limit)
 	}
-	ops = slices.Concat(ops, plan.DefaultWeights(), withheld, dns.StillListed(plan, f.View))
+	ops = slices.Concat(ops, plan.DefaultWeights(), f.stillWithheld(plan, seed), dns.StillListed(plan, f.View))
 	if level := f.level(); level < state.NewestLevel {
 		ops = slices.Concat(ops, plan.BeyondLevel(level), plan.Mentioned.EditionOps(plan.View, seed))
 	}
