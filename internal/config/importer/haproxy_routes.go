@@ -130,13 +130,16 @@ func (r *plannedRoute) isWayPast(open, closed *plannedRoute) bool {
 		isException := state.NameMatches(closed.name, open.name) || open.name == anyName
 		return r.path == anyPath && !isException && state.NameMatches(closed.name, r.name)
 	}
-	if open.name != r.name || open.path == closed.path || !covers(open.path, r.path) {
+	if open.name != r.name || open.path == closed.path {
 		return false
 	}
-	_, suffix, _ := strings.Cut(closed.path, "*")
-	return (r.path == closed.path && closed.name != r.name) ||
-		(suffix != "" && r.path == open.path+suffix && covers(closed.path, r.path)) ||
-		(open.strip != "" && r.path == open.strip+closed.path)
+	prefix, suffix, _ := strings.Cut(closed.path, "*")
+	if r.path == closed.path && closed.name != r.name {
+		return covers(open.path, prefix+suffix) // pen's check asks only for the shortest path, so /*/b opens /a/b*
+	}
+	isBelowPrefix := suffix != "" && r.path == open.path+suffix && covers(closed.path, r.path)
+	isBelowStrip := open.strip != "" && r.path == open.strip+closed.path
+	return covers(open.path, r.path) && (isBelowPrefix || isBelowStrip)
 }
 
 // lookUp returns the outcome of the most specific route for a path.

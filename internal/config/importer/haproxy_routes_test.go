@@ -132,6 +132,7 @@ func TestRoutesRedirectsAndTLS(t *testing.T) {
 	lost := []string{"!\nroute", "danger: use_backend"}
 	for _, c := range []translation{
 		{"name", "use_backend b if { hdr(Host) -i A.org c.org }", []string{"route a.org b\nroute c.org b\nroute * a\n", "http_forwarded off", "!warning"}},
+		{"a suffix that ends a closed prefix", "http-request deny if { path_end /b } !{ hdr(host) a.org } || { path_beg /a/b }", []string{"route a.org/a/b* f-403\n", "!danger"}},
 		{"name and path", "acl n hdr_end(host) .a.org; use_backend b if n { path_beg /x/ } || { path -m beg /y/ }", []string{"route */y/* b\nroute *.a.org/x/* b\n", "!warning"}},
 		{"a name past a closed path", "use_backend b if { hdr(host) -i a.org }; " +
 			"use_backend c if { path_beg /admin/ }; backend c; http-request deny", []string{"route a.org/admin/* b\n", "!danger"}},
