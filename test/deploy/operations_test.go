@@ -230,6 +230,7 @@ func (o *operator) deploys() {
 
 func (o *operator) triesACanary() {
 	m := o.standby()
+	m.inside("penctl service site http_reuse") // the load keeps its connections, so the weights must divide requests
 	o.next(m)
 	o.awaitAnswerFrom("web3")
 	o.wantShare("web3", 10)

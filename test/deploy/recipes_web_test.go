@@ -58,7 +58,8 @@ http {
 	s.startWithoutWarnings()
 
 	const url = "https://www.example.com/"
-	s.clientGets(append(curl, url, url), "10.0.1.1 ", "10.0.1.2 ") // two browsers behind one address
+	twoBrowsers := append(curl, "--http1.1", "-H", "Connection: close", url, url) // behind one address
+	s.clientGets(twoBrowsers, "10.0.1.1 ", "10.0.1.2 ")
 	s.clientGets(append(curl, "-H", "X-Real-IP: 192.0.2.1", "-H", "Forwarded: for=192.0.2.1", url), "[10.0.0.100 www.example.com ]")
 	s.clientGets(append(curl, "-w", "[%header{strict-transport-security}|%header{x-powered-by}]", url), "[max-age=31536000|]")
 	s.clientGets(append(curl, "-w", "%{http_code}", url+"admin/users"), "403")
