@@ -25,6 +25,7 @@ const loadClients = 6
 type load struct {
 	mu       sync.Mutex // guards the rest
 	servers  []string   // who answered each request; empty if it failed
+	fresh    []string   // the same, of the clients with a connection for each request
 	failures []error
 }
 
@@ -39,21 +40,25 @@ func (s *site) startLoad() *load {
 	var clients sync.WaitGroup
 	s.t.Cleanup(clients.Wait)
 	for i := range loadClients {
+		isFresh := i%3 == 0
 		client := &http.Client{Timeout: patience, Transport: &http.Transport{
 			DialContext: s.Dial, TLSClientConfig: &tls.Config{RootCAs: roots},
-			DisableKeepAlives: i%3 == 0, ForceAttemptHTTP2: i%3 == 2,
+			DisableKeepAlives: isFresh, ForceAttemptHTTP2: i%3 == 2,
 		}}
-		clients.Go(func() { l.run(ctx, client) })
+		clients.Go(func() { l.run(ctx, client, isFresh) })
 	}
 	return l
 }
 
-func (l *load) run(ctx context.Context, client *http.Client) {
+func (l *load) run(ctx context.Context, client *http.Client, isFresh bool) {
 	defer client.CloseIdleConnections()
 	for pace := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-pace {
 		server, err := post(client)
 		l.mu.Lock()
 		l.servers = append(l.servers, server)
+		if isFresh {
+			l.fresh = append(l.fresh, server)
+		}
 		if err != nil {
 			l.failures = append(l.failures, fmt.Errorf("%s: %w", time.Now().Format(time.StampMilli), err))
 		}
@@ -81,10 +86,16 @@ func post(client *http.Client) (server string, err error) {
 // sample waits for the next n requests, and counts them by server.
 func (l *load) sample(t testing.TB, n int) map[string]int {
 	t.Helper()
+	return l.sampleOf(t, &l.servers, n)
+}
+
+// sampleOf is sample for the requests of l.servers or l.fresh.
+func (l *load) sampleOf(t testing.TB, answers *[]string, n int) map[string]int {
+	t.Helper()
 	sofar := func() []string {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		return l.servers
+		return *answers
 	}
 	from := len(sofar())
 	poll.Until(t, 2*patience, func() bool { return len(sofar()) >= from+n }, func() string {

@@ -201,12 +201,12 @@ func (o *operator) addsOwnCertificate() {
 	o.clientGets([]string{"curl", "-s", "-w", "%{redirect_url}", "http://10.0.0.10/a"}, "https://10.0.0.10/a")
 }
 
-// wantShare checks which percentage of the next requests a server of the lab answers. The margin is
-// for requests in flight.
+// wantShare checks which percentage of the next connections a server of the lab answers. The margin
+// is for requests in flight.
 func (o *operator) wantShare(server string, percent int) {
 	o.t.Helper()
 	const n, margin = 400, 3 * loadClients
-	got := o.load.sample(o.t, n)
+	got := o.load.sampleOf(o.t, &o.load.fresh, n)
 	if want := n * percent / 100; got[server] < want-margin || got[server] > want+margin {
 		o.t.Errorf("got %v, want %d %% from %s", got, percent, server)
 	}
@@ -230,7 +230,6 @@ func (o *operator) deploys() {
 
 func (o *operator) triesACanary() {
 	m := o.standby()
-	m.inside("penctl service site http_reuse") // the load keeps its connections, so the weights must divide requests
 	o.next(m)
 	o.awaitAnswerFrom("web3")
 	o.wantShare("web3", 10)
