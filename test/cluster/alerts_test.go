@@ -312,22 +312,25 @@ func TestAlertsFireOnRealFailures(t *testing.T) {
 		must(t, web.Start())
 	}
 
-	fire := []string{"PenFileDiffers"}
+	restart := func() {
+		a.Pen(other).Signal(syscall.SIGKILL)
+		_, _ = a.Pen(other).Wait(rig.Patience)
+		must(t, a.Start(other))
+	}
 	file := filepath.Join(other.Dir, "pen.cfg")
 	text, err := os.ReadFile(file)
 	must(t, err)
 	must(t, os.WriteFile(file, append(text, "timeout 7\n"...), 0o644))
-	if long { // another version has to be built
+	restart()
+	a.when(t, exports("^pen_cluster_member_file_differs", 1), "PenFileDiffers")
+	if long { // another version has to be built, whose file is not compared
 		old := t.TempDir()
 		must(t, os.Chmod(old, 0o755))
 		must(t, rig.Build(old, "-ldflags=-X main.version=9.9"))
 		a.Install(other, old)
-		fire = append(fire, "PenVersionsDiffer")
+		restart()
+		a.when(t, exports(`^pen_.*version="9\.9"`, 1), "PenVersionsDiffer")
 	}
-	a.Pen(other).Signal(syscall.SIGKILL)
-	_, _ = a.Pen(other).Wait(rig.Patience)
-	must(t, a.Start(other))
-	a.when(t, exports("^pen_cluster_member_file_differs", 1), fire...)
 
 	for _, n := range a.others(holder) {
 		n.Signal(syscall.SIGKILL)
