@@ -15,14 +15,18 @@ type way struct{ from, to string }
 
 // ways records how the clients of listeners reach their targets. A way may be in both sets.
 type ways struct {
-	passing map[way]bool // by `passthrough` or `@nontls`, in a listener that has TLS or http
-	usual   map[way]bool // by any other route, or by `divert`
+	passing    map[way]bool    // by `passthrough` or `@nontls`, in a listener that has TLS or http
+	usual      map[way]bool    // by any other route, or by `divert`
+	expectsTLS map[string]bool // the targets of `passthrough`
 }
 
 func waysOf(v *state.View) ways {
-	all := ways{passing: map[way]bool{}, usual: map[way]bool{}}
+	all := ways{passing: map[way]bool{}, usual: map[way]bool{}, expectsTLS: map[string]bool{}}
 	for _, s := range v.Services {
 		for pattern, r := range s.Routes {
+			if r.Passthrough {
+				all.expectsTLS[r.To] = true
+			}
 			if passes(s, pattern) {
 				all.passing[way{s.Name, r.To}] = true
 			} else {

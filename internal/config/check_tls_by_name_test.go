@@ -89,6 +89,15 @@ func TestCheckOfPassthrough(t *testing.T) {
 		{tlsFront + "route a.test front passthrough", "cannot have http"},
 		{inDefaults + "redirect https" + vaultTarget, ""},
 		{inDefaults + "server a 10.0.0.9:80" + vaultTarget, "passthrough needs ssl_certificate"},
+
+		// The servers behind passthrough expect TLS, so they get nothing that a listener has decrypted.
+		{passing + "; route other.test vault" + vaultTarget, "route other.test would send plain text to service vault"},
+		{passing + "; server a 10.0.0.9:80; divert method PUT vault" + vaultTarget, "divert method PUT would send plain text"},
+		{passing + "; service b; listen 444; ssl_certificate /c; route * vault" + vaultTarget, "route * would send plain text"},
+		{passing + "; route other.test vault passthrough; route @nontls vault" + vaultTarget, ""},
+		{passing + "; service b; listen 444; route * vault" + vaultTarget, ""},
+		{passing + "; " + plainFront + "route vault.test vault; redirect https" + vaultTarget, ""},
+		{ssh + "; route ssh.test vault" + vaultTarget, ""},
 	}
 	for _, front := range []string{passing, ssh} {
 		for _, line := range []string{"path /a deny", "auth basic /users", "body_max 1", "request_rate 1/1", ofStaff[2:]} {
