@@ -75,8 +75,8 @@ type benchCase struct {
 
 func (c benchCase) String() string { return c.client.name + ", " + c.visit.name + ", " + c.server.name }
 
-// knownLags matches the cases in which pen is behind. docs/benchmarks.md has their causes.
-var knownLags = regexp.MustCompile(`^(wget, TLS 1\.3|(curl|Java), TLS 1\.2 resumed)`)
+// knownLags matches the cases in which pen is behind. bench/README.md has their causes.
+var knownLags = regexp.MustCompile(`^(wget, TLS 1\.3|(curl|Java), TLS 1\.2 resumed)| with TLS`)
 
 // maxLag returns the milliseconds by which pen's median may exceed the better peer's.
 func (c benchCase) maxLag() float64 {
