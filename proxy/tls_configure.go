@@ -47,6 +47,11 @@ func AllCertificateFiles(sv *state.Service) []string {
 	return append(certs.Files(sv), certs.NamedFiles(sv)...)
 }
 
+// HasNamedCAs reports whether a service's ssl_sni_path has a file NAME.ca.
+func HasNamedCAs(sv *state.Service) bool {
+	return len(certs.NamedCAFiles(files.From(sv.Files), sv.TLS.SNIPath)) > 0
+}
+
 // ReadLeaf returns the first certificate in a file. stored, the files of a revision, may be nil.
 func ReadLeaf(stored *state.Files, file string) (*x509.Certificate, error) {
 	return certs.ReadLeaf(files.From(stored), file)

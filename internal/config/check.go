@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"pen/state"
 )
 
 // Finding is an error or warning from Check. For the command line, Line is 0 and File is the
@@ -52,6 +54,8 @@ type Checker struct {
 	ResolveTimeout time.Duration // timeout for all DNS lookups together; 0: 12 seconds
 	// Machine returns the problems that depend on this machine; nil: not checked. It is called last.
 	Machine func(*Plan, Faults) []Problem
+	// HasNamedCAs reports whether a service's ssl_sni_path has a file NAME.ca; nil: not checked.
+	HasNamedCAs func(*state.Service) bool
 	// Starting makes Check judge as a start or an upgrade does.
 	Starting bool
 }
@@ -87,6 +91,7 @@ func (c Checker) Check(ctx context.Context, line *CommandLine) Report {
 	statements := line.With(file)
 	if line.Offline {
 		c.Machine = nil
+		c.HasNamedCAs = nil
 		c.Resolve = func(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("not looked up") }
 	}
 	planner := Planner{Resolve: c.Resolve, ResolveTimeout: c.ResolveTimeout, Now: time.Now(), Local: line.Local, AllowUnresolved: line.Offline || c.Starting}

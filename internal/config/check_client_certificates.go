@@ -80,8 +80,13 @@ func (c *checks) unaskedCAs(s *state.Service) {
 	if !s.TLS.Enabled() || decides(s) || c.broken {
 		return
 	}
-	for _, word := range []string{"ssl_ca_file", "ssl_ca_path"} {
-		at, own := position{s.Name, word, 0}, setting{s, word, c}
+	type source struct{ word, name string }
+	sources := []source{{"ssl_ca_file", "ssl_ca_file"}, {"ssl_ca_path", "ssl_ca_path"}}
+	if c.HasNamedCAs != nil && c.HasNamedCAs(s) {
+		sources = append(sources, source{"ssl_sni_path", "a file NAME.ca in ssl_sni_path"})
+	}
+	for _, cas := range sources {
+		at, own := position{s.Name, cas.word, 0}, setting{s, cas.word, c}
 		line := c.writerOf(at)
 		if line == nil || !own.isOn() || c.ineffective[at] {
 			continue
@@ -89,7 +94,7 @@ func (c *checks) unaskedCAs(s *state.Service) {
 		if line.inherited && slices.ContainsFunc(c.View.Services, decides) {
 			continue
 		}
-		what := word + " alone admits every client: add `ssl_client_certificate require`, " +
+		what := cas.name + " alone admits every client: add `ssl_client_certificate require`, " +
 			"or `ssl_client_certificate off` if these CAs only complete the chain"
 		f := c.finding(line.context != InControl, line.Pos, inService(s.Name, what))
 		f.Idle = line.context == InControl

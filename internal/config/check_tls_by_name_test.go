@@ -134,10 +134,12 @@ func TestCAsAloneAreRefused(t *testing.T) {
 }
 
 func TestTheBriefSettingsSayThatCAsOnlyCompleteTheChain(t *testing.T) {
-	p := planOf(t, "listen 443; ssl_certificate /c; ssl_ca_file /chain; ssl_client_certificate off")
-	var text strings.Builder
-	if err := WriteBrief(&text, p.View, p.Local); err != nil || !strings.Contains(text.String(), "\nssl_client_certificate off\n") {
-		t.Errorf("got %q, %v, want the line in it", text.String(), err)
+	for _, cas := range []string{"ssl_ca_file /chain", "ssl_sni_path /names"} {
+		p := planOf(t, "listen 443; ssl_certificate /c; ssl_client_certificate off; "+cas)
+		var text strings.Builder
+		if err := WriteBrief(&text, p.View, p.Local); err != nil || !strings.Contains(text.String(), "\nssl_client_certificate off\n") {
+			t.Errorf("%s: got %q, %v, want the line in it", cas, text.String(), err)
+		}
 	}
 }
 

@@ -80,7 +80,8 @@ func briefLines(s *state.Service, v *state.View, l *Local) (all []string) {
 		w.extensions(s)
 	}
 	w.optOut(s, v)
-	if s.TLS.Enabled() && s.TLS.NamesCAs() && !s.TLS.AsksClients() { // see checks.unaskedCAs
+	mayHaveCAs := s.TLS.NamesCAs() || s.TLS.SNIPath != ""
+	if s.TLS.Enabled() && mayHaveCAs && !s.TLS.AsksClients() { // see checks.unaskedCAs
 		fmt.Fprintln(w, "ssl_client_certificate off")
 	}
 	_ = w.Flush() // into memory

@@ -13,6 +13,7 @@ import (
 	"pen/internal/config"
 	"pen/internal/node/reload"
 	"pen/internal/node/revision"
+	"pen/proxy"
 	"pen/state"
 )
 
@@ -31,11 +32,19 @@ func examineText(plan *config.Plan, statements []config.Statement) *examinedText
 	return examineWith(config.Checker{}, plan, statements)
 }
 
+// withFiles returns a copy of a revision's plan whose services have the revision's files.
+func withFiles(plan *config.Plan, files *state.Files) *config.Plan {
+	whole := *plan
+	whole.View = plan.View.WithFiles(files)
+	return &whole
+}
+
 func examineWith(checker config.Checker, plan *config.Plan, statements []config.Statement) *examinedText {
 	lines := sha256.New()
 	for i := range statements {
 		fmt.Fprintf(lines, "%q %q\n", statements[i].Service, statements[i].Text)
 	}
+	checker.HasNamedCAs = proxy.HasNamedCAs
 	t := &examinedText{plan: plan, findings: checker.Examine(plan, statements)}
 	lines.Sum(t.sum[:0])
 	return t
@@ -125,7 +134,7 @@ func (f *fileSettings) revisionText(v *state.View) (*examinedText, error) {
 		if err != nil {
 			return nil, err
 		}
-		return examineText(plan, statements), nil
+		return examineText(withFiles(plan, files), statements), nil
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"pen/internal/node/revision"
 	"pen/state"
 	"pen/test/poll"
+	"pen/test/rig"
 )
 
 const (
@@ -74,6 +75,46 @@ func (w *world) tryFaultyFile() {
 	w.works("reload")
 	w.replies("timeout", "8")
 	w.wantProblems("")
+}
+
+func TestACAByNameAloneIsRefused(t *testing.T) {
+	const (
+		names = withTLS + " / ssl_sni_path $DIR/sni"
+		site  = baseSite + " / ssl_certificate a.pem / ssl_sni_path sni"
+		fault = "a file NAME.ca in ssl_sni_path alone admits every client"
+	)
+	inWorld(t, single, false, func(w *world) {
+		pem := rig.Certificate(t)
+		w.put("sni/a.test.crt", pem)
+		w.put("sni/a.test.key", pem)
+		w.writeFile(names)
+		w.works("reload")
+		w.wantProblems("")
+
+		// The site that runs is not stopped by a new file in its directory.
+		w.put("sni/a.test.ca", pem)
+		w.replies("reload", "hint: ", fault)
+		w.wantProblems("misplaced")
+		w.restart(0)
+		w.wantProblems("misplaced")
+
+		w.writeFile(names, "timeout 7")
+		w.replies("reload", "error: ", fault)
+		w.replies("include $DIR/pen0.conf", "error: ", fault)
+		for _, decision := range []string{"off", "request", "require"} {
+			w.writeFile(names, "ssl_client_certificate "+decision)
+			w.works("reload")
+			w.wantProblems("")
+		}
+
+		w.changeOver()
+		w.revises("apply -", w.site(site), "error: site.conf:", fault)
+		w.storeUnjudged(w.site(site))
+		w.wantProblems("misplaced")
+		w.revises("apply -", w.site(site), "no difference", "warning: site.conf:", fault)
+		w.revises("apply -", w.site(site+chainOnly), "revision 2\n")
+		w.wantProblems("")
+	})
 }
 
 // mergeUnjudged merges the file of the last start as a release does that accepts its faults.

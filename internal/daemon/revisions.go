@@ -173,12 +173,11 @@ func (d *daemon) mergeDraft(ctx context.Context, now reload.State, r revision.Re
 	if err := errors.Join(draft.SetUses(plan), planner.Local.CheckAllowed(plan.View)); err != nil {
 		return nil, err
 	}
-	whole := *plan
-	whole.View = plan.View.WithFiles(draft.Files)
-	if err := d.process(ctx, now.View).Reload(&whole, draft.Statements); err != nil {
+	whole := withFiles(plan, draft.Files)
+	if err := d.process(ctx, now.View).Reload(whole, draft.Statements); err != nil {
 		return nil, err
 	}
-	text := examineText(plan, draft.Statements)
+	text := examineText(whole, draft.Statements)
 	last, _ := d.file.revisionText(now.View) // an unreadable revision can be replaced
 	if err := judgeDraft(r, text, last); err != nil {
 		return nil, err
@@ -207,7 +206,8 @@ func (d *daemon) resolveAgain(ctx context.Context, now reload.State, draft *revi
 	for _, n := range plan.Unresolved {
 		notice.Warn(ctx, "%v: %s keeps its last address: %v", n.Pos, n.Name, n.Err)
 	}
-	tellOfFindings(ctx, slices.DeleteFunc(examineText(plan, draft.Statements).findings.Strict(), isAboutOwnFile), false)
+	text := examineText(withFiles(plan, draft.Files), draft.Statements)
+	tellOfFindings(ctx, slices.DeleteFunc(text.findings.Strict(), isAboutOwnFile), false)
 	now.LastImpliedHash = plan.ImpliedHash
 	return now.Merge(plan)
 }

@@ -59,7 +59,7 @@ func (t *Store) RefreshTrust() {
 	}
 	t.trust.mu.Lock()
 	defer t.trust.mu.Unlock()
-	named := t.namedCAFiles()
+	named := NamedCAFiles(t.fsys, t.set.SNIPath)
 	stamps, first := files.Stamps(slices.Concat(t.commonCAs().files(), named, []string{t.set.CRLFile})...),
 		t.trust.named.Load() == nil
 	same := files.Same(stamps, t.trust.stamps)
@@ -91,15 +91,15 @@ func (t *Store) commonCAs() *sources {
 	return &sources{fsys: t.fsys, caFile: t.set.CAFile, caPath: t.set.CAPath}
 }
 
-// namedCAFiles returns the CA files in ssl_sni_path.
-func (t *Store) namedCAFiles() (names []string) {
-	if t.set.SNIPath == "" {
+// NamedCAFiles returns the CA files in the directory of ssl_sni_path, which may be unset.
+func NamedCAFiles(fsys files.Source, dir string) (names []string) {
+	if dir == "" {
 		return nil
 	}
-	entries, _ := t.fsys.ReadDir(t.set.SNIPath) // Inspect reports the error
+	entries, _ := fsys.ReadDir(dir) // Inspect reports the error
 	for _, e := range entries {
 		if filepath.Ext(e.Name()) == ".ca" {
-			names = append(names, filepath.Join(t.set.SNIPath, e.Name()))
+			names = append(names, filepath.Join(dir, e.Name()))
 		}
 	}
 	return names

@@ -86,12 +86,7 @@ func inspectName(fsys files.Source, settings *state.TLS, name string) []Fault {
 		err := fmt.Errorf("%s: no client asks for this name; files have a host name in lower case, and %s.example.com is for all names below example.com", files.certificate, wildcard)
 		return []Fault{{Option: state.OptTLSSNIPath, Err: err, Warning: true}}
 	}
-	all := files.inspect(state.OptTLSSNIPath, state.OptTLSSNIPath)
-	if _, err := fsys.Stat(files.caFile); err == nil && settings.Client == state.ClientCertificateOff {
-		err := fmt.Errorf("%s makes no client show a certificate: add ssl_client_certificate for that", files.caFile)
-		all = append(all, Fault{Option: state.OptTLSSNIPath, Err: err, Warning: true})
-	}
-	return all
+	return files.inspect(state.OptTLSSNIPath, state.OptTLSSNIPath)
 }
 
 // inspect returns the faults of a certificate's files. of is the option that names the certificate, and

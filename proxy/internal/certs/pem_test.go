@@ -159,7 +159,6 @@ func TestEveryBadCertificateOfANameIsReported(t *testing.T) {
 	want := []string{
 		"ssl_sni_path true *.example.crt: no client asks for this name",
 		"ssl_sni_path false certificate bad.example.crt: has no PEM block CERTIFICATE",
-		"ssl_sni_path true good.example.ca makes no client show a certificate",
 		`ssl_sni_path false half.example.crt:1: the block "CERTIFICATE" has no end`,
 		"ssl_sni_path false read keyless.example.key: no such file or directory",
 		"ssl_sni_path true certificate old.example.crt: expired on",
