@@ -101,6 +101,16 @@ func judgeDraft(r revision.Request, text, last *examinedText) error {
 	return faults.Err()
 }
 
+// judgeRenewal refuses a revision with the text of now for the faults that its other files add.
+func (f *fileSettings) judgeRenewal(r revision.Request, draft *revision.Draft, now *state.View) error {
+	last, _ := f.revisionText(now) // an unreadable revision can be replaced
+	if last == nil || r.Rollback {
+		return nil
+	}
+	text := examineText(withFiles(last.plan, draft.Files), draft.Statements)
+	return slices.DeleteFunc(text.findings.Strict(), isAboutOwnFile).LenientFor(last.findings).Err()
+}
+
 // isAboutOwnFile reports whether a finding among those of a revision is about the node's own file.
 func isAboutOwnFile(f config.Finding) bool { return f.File == "" }
 

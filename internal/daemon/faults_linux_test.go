@@ -2,6 +2,8 @@ package daemon
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -93,6 +95,7 @@ func TestACAByNameAloneIsRefused(t *testing.T) {
 
 		// The site that runs is not stopped by a new file in its directory.
 		w.put("sni/a.test.ca", pem)
+		w.replies("reload", "warning: ", fault)
 		w.replies("reload", "hint: ", fault)
 		w.wantProblems("misplaced")
 		w.restart(0)
@@ -112,7 +115,18 @@ func TestACAByNameAloneIsRefused(t *testing.T) {
 		w.storeUnjudged(w.site(site))
 		w.wantProblems("misplaced")
 		w.revises("apply -", w.site(site), "no difference", "warning: site.conf:", fault)
-		w.revises("apply -", w.site(site+chainOnly), "revision 2\n")
+		w.revises("replace -", oneFile(0, "sni/a.test.crt", pem+"\n"), "revision 2\n")
+		w.revises("apply -", w.site(site+chainOnly), "revision 3\n")
+		w.wantProblems("")
+
+		// The text stays the same, and only gains the file.
+		if err := os.Remove(filepath.Join(w.dir, "sni/a.test.ca")); err != nil {
+			t.Fatal(err)
+		}
+		w.revises("apply -", w.site(site), "revision 4\n")
+		w.revises("replace -", oneFile(0, "sni/a.test.ca", pem), "error: site.conf:", fault)
+		w.put("sni/a.test.ca", pem)
+		w.revises("apply -", w.site(site), "error: site.conf:", fault)
 		w.wantProblems("")
 	})
 }

@@ -89,7 +89,9 @@ func (d *daemon) judgeFile(ctx context.Context, file reload.Input) (*examinedTex
 	if err := d.file.judgeReload(text, d.file.now()); err != nil {
 		return nil, err
 	}
-	tellOfFindings(ctx, text.findings, text.sum == d.file.own.Load().sum)
+	last := d.file.own.Load()
+	addsFault := !text.findings.Strict().LenientFor(last.findings).OK() // as a new file in a directory can
+	tellOfFindings(ctx, text.findings, text.sum == last.sum && !addsFault)
 	return text, nil
 }
 

@@ -76,6 +76,11 @@ func (d *daemon) reviseAt(ctx context.Context, now reload.State, by string, r re
 	for _, n := range draft.Notices { // they may also explain a refusal
 		notice.Tell(ctx, n)
 	}
+	if !draft.NewText {
+		if err := d.file.judgeRenewal(r, draft, now.View); err != nil {
+			return nil, err
+		}
+	}
 	ops := []state.Op{state.IfSeed{Sum: now.View.SeedSum()}}
 	if draft.NewText {
 		ops, err = d.mergeDraft(ctx, now, r, draft)
