@@ -76,12 +76,15 @@ type benchCase struct {
 func (c benchCase) String() string { return c.client.name + ", " + c.visit.name + ", " + c.server.name }
 
 // knownLags matches the cases in which pen is behind. bench/README.md has their causes.
-var knownLags = regexp.MustCompile(`^(wget, TLS 1\.3|(curl|Java), TLS 1\.2 resumed)| with TLS`)
+var knownLags = regexp.MustCompile(`^(wget, TLS 1\.3|(curl|Java), TLS 1\.2 resumed)`)
 
 // maxLag returns the milliseconds by which pen's median may exceed the better peer's.
 func (c benchCase) maxLag() float64 {
-	if knownLags.MatchString(c.String()) {
+	switch {
+	case knownLags.MatchString(c.String()):
 		return 35 // a delayed acknowledgement on top of the known lag still fails the run
+	case c.server.TLS:
+		return 12 // pen's P-384 costs up to 7 more than the peers' X25519
 	}
 	return 5
 }
