@@ -3,6 +3,7 @@
 package process
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"pen/internal/admin/facts"
 	"pen/test/poll"
@@ -134,6 +136,23 @@ func (s mutableStream) Write(b []byte) (int, error) {
 	return s.ResponseWriter.Write(b)
 }
 
+// awaitUpdate reads the stream of the page at url until it has an update that is wanted.
+func awaitUpdate(t *testing.T, url string, isWanted func(update string) bool) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, strings.TrimSuffix(url, "/")+"/live", nil)
+	must(t, err)
+	reply, err := (&http.Client{Timeout: 20 * time.Second}).Do(request)
+	must(t, err)
+	defer reply.Body.Close()
+	for lines := bufio.NewReader(reply.Body); ; {
+		line, err := lines.ReadString('\n')
+		must(t, err)
+		if isWanted(line) {
+			return
+		}
+	}
+}
+
 func TestPageShowsNoHealthThatItDoesNotKnow(t *testing.T) {
 	t.Parallel()
 	page := newBrowser(t)
@@ -157,6 +176,8 @@ func TestPageShowsNoHealthThatItDoesNotKnow(t *testing.T) {
 	page.await(`[document.hidden, document.title]`, "true,? ")
 	d.ask("server web1 state maint")
 	d.ask("server web2 state maint")
+	// A new stream begins with the last update, which may be a second old.
+	awaitUpdate(t, url, func(update string) bool { return strings.Count(update, `"state":"maint"`) == 2 })
 	page.look(`shown = []`, nil)
 	page.do("POST", "/window/maximize", struct{}{}, nil)
 	page.await(summary, "✕,bad,default: not served")
