@@ -1,7 +1,6 @@
 package config
 
 import (
-	"slices"
 	"strings"
 
 	"pen/state"
@@ -74,10 +73,8 @@ func (c *checks) targetCertificates(s *state.Service) {
 // certificate. Such CAs only complete the chain, and the service admits everybody. A command only gets a
 // warning, since the CAs must come before ssl_client_certificate.
 func (c *checks) unaskedCAs(s *state.Service) {
-	decides := func(o *state.Service) bool {
-		return o.TLS.AsksClients() || c.mentions(position{o.Name, "ssl_client_certificate", 0})
-	}
-	if !s.TLS.Enabled() || decides(s) || c.broken {
+	decides := s.TLS.AsksClients() || c.mentions(position{s.Name, "ssl_client_certificate", 0})
+	if !s.TLS.Enabled() || decides || c.broken {
 		return
 	}
 	type source struct{ word, name string }
@@ -89,9 +86,6 @@ func (c *checks) unaskedCAs(s *state.Service) {
 		at, own := position{s.Name, cas.word, 0}, setting{s, cas.word, c}
 		line := c.writerOf(at)
 		if line == nil || !own.isOn() || c.ineffective[at] {
-			continue
-		}
-		if line.inherited && slices.ContainsFunc(c.View.Services, decides) {
 			continue
 		}
 		what := cas.name + " alone admits every client: add `ssl_client_certificate require`, " +

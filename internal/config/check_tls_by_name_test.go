@@ -120,6 +120,7 @@ func TestCAsAloneAreRefused(t *testing.T) {
 		site    = "service site; listen 443; ssl_certificate /c; server a 10.0.0.1:80"
 		other   = "; service other; listen 444; ssl_certificate /c; server a 10.0.0.1:80"
 		require = "; ssl_client_certificate require"
+		off     = "; ssl_client_certificate off"
 	)
 	expectFindings(t, [][2]string{
 		{site + "; ssl_ca_file /staff", "service site: ssl_ca_file alone admits every client"},
@@ -128,7 +129,10 @@ func TestCAsAloneAreRefused(t *testing.T) {
 		{"defaults; ssl_ca_file /staff; " + site, "ssl_ca_file alone"},
 		{site + ofStaff, ""},
 		{site + "; ssl_ca_file /chain; ssl_client_certificate off", ""},
-		{"defaults; ssl_ca_file /staff; " + site + require + other, ""},
+		{"defaults; ssl_ca_file /staff; " + site + require + other, "service other: ssl_ca_file alone"},
+		{"defaults; ssl_ca_file /staff; " + site + require + other + off, ""},
+		{"defaults; ssl_ca_file /staff" + off + "; " + site + require + other, ""},
+		{"defaults; ssl_ca_file /staff; " + site + require + "; service plain; listen 80; server a 10.0.0.1:80", ""},
 		{"defaults; ssl_ca_file /staff; " + site + "; no ssl_ca_file" + other + require, ""},
 	})
 }
