@@ -32,13 +32,7 @@ func examineText(plan *config.Plan, statements []config.Statement) *examinedText
 	return examineWith(config.Checker{}, plan, statements)
 }
 
-// withFiles returns a copy of a revision's plan whose services have the revision's files.
-func withFiles(plan *config.Plan, files *state.Files) *config.Plan {
-	whole := *plan
-	whole.View = plan.View.WithFiles(files)
-	return &whole
-}
-
+// examineWith examines a text with checker, and also looks for CA files in the directories that it names.
 func examineWith(checker config.Checker, plan *config.Plan, statements []config.Statement) *examinedText {
 	lines := sha256.New()
 	for i := range statements {
@@ -89,26 +83,27 @@ func (f *fileSettings) judgeReload(text *examinedText, now reload.State) error {
 	return text.withheldEdit(now)
 }
 
-// judgeDraft refuses the changed text of a revision for its faults. last is the current text, or nil.
-func judgeDraft(r revision.Request, text, last *examinedText) error {
+// judgeDraft refuses a new revision for its faults. A replace or an unchanged text answers only for those
+// that it adds. last is the current text, or nil.
+func judgeDraft(r revision.Request, draft *revision.Draft, text, last *examinedText) error {
 	faults := slices.DeleteFunc(text.findings.Strict(), isAboutOwnFile)
 	switch {
 	case r.Rollback:
 		return nil
-	case r.Replaces() && last != nil:
+	case last != nil && (r.Replaces() || !draft.NewText):
 		return faults.LenientFor(last.findings).Err()
 	}
 	return faults.Err()
 }
 
-// judgeRenewal refuses a revision with the text of now for the faults that its other files add.
+// judgeRenewal is judgeDraft for a revision with the text of now. It reuses that plan, so it needs no DNS.
 func (f *fileSettings) judgeRenewal(r revision.Request, draft *revision.Draft, now *state.View) error {
 	last, _ := f.revisionText(now) // an unreadable revision can be replaced
-	if last == nil || r.Rollback {
+	if last == nil {
 		return nil
 	}
 	text := examineText(withFiles(last.plan, draft.Files), draft.Statements)
-	return slices.DeleteFunc(text.findings.Strict(), isAboutOwnFile).LenientFor(last.findings).Err()
+	return judgeDraft(r, draft, text, last)
 }
 
 // isAboutOwnFile reports whether a finding among those of a revision is about the node's own file.
@@ -122,6 +117,13 @@ func judgeIncluded(text *examinedText, now *state.View) error {
 // faultsOfState returns the faults that the settings show without a text.
 func faultsOfState(checker config.Checker, v *state.View, l *config.Local) config.Report {
 	return checker.Examine(&config.Plan{View: v, Local: *l}, nil).Strict()
+}
+
+// withFiles returns a copy of a revision's plan whose services have the revision's files.
+func withFiles(plan *config.Plan, files *state.Files) *config.Plan {
+	whole := *plan
+	whole.View = plan.View.WithFiles(files)
+	return &whole
 }
 
 // revisionText returns the text of the revision of v; nil if there is none.

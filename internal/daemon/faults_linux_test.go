@@ -2,8 +2,6 @@ package daemon
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -79,56 +77,74 @@ func (w *world) tryFaultyFile() {
 	w.wantProblems("")
 }
 
-func TestACAByNameAloneIsRefused(t *testing.T) {
-	const (
-		names = withTLS + " / ssl_sni_path $DIR/sni"
-		site  = baseSite + " / ssl_certificate a.pem / ssl_sni_path sni"
-		fault = "a file NAME.ca in ssl_sni_path alone admits every client"
-	)
+const namedCAFault = "a file NAME.ca in ssl_sni_path alone admits every client"
+
+// putNamedCertificate gives the name a.test a certificate in the directory sni, and returns it.
+func (w *world) putNamedCertificate() (pem string) {
+	pem = rig.Certificate(w.t)
+	w.put("sni/a.test.crt", pem)
+	w.put("sni/a.test.key", pem)
+	return pem
+}
+
+func TestACAByNameAloneIsAFaultOfAFile(t *testing.T) {
+	const names = withTLS + " / ssl_sni_path $DIR/sni"
 	inWorld(t, single, false, func(w *world) {
-		pem := rig.Certificate(t)
-		w.put("sni/a.test.crt", pem)
-		w.put("sni/a.test.key", pem)
+		pem := w.putNamedCertificate()
 		w.writeFile(names)
 		w.works("reload")
 		w.wantProblems("")
 
 		// The site that runs is not stopped by a new file in its directory.
 		w.put("sni/a.test.ca", pem)
-		w.replies("reload", "warning: ", fault)
-		w.replies("reload", "hint: ", fault)
+		w.replies("reload", "warning: ", namedCAFault)
+		w.replies("reload", "hint: ", namedCAFault)
 		w.wantProblems("misplaced")
 		w.restart(0)
 		w.wantProblems("misplaced")
 
 		w.writeFile(names, "timeout 7")
-		w.replies("reload", "error: ", fault)
-		w.replies("include $DIR/pen0.conf", "error: ", fault)
+		w.replies("reload", "error: ", namedCAFault)
+		w.replies("include $DIR/pen0.conf", "error: ", namedCAFault)
 		for _, decision := range []string{"off", "request", "require"} {
 			w.writeFile(names, "ssl_client_certificate "+decision)
 			w.works("reload")
 			w.wantProblems("")
 		}
-
-		w.changeOver()
-		w.revises("apply -", w.site(site), "error: site.conf:", fault)
-		w.storeUnjudged(w.site(site))
-		w.wantProblems("misplaced")
-		w.revises("apply -", w.site(site), "no difference", "warning: site.conf:", fault)
-		w.revises("replace -", oneFile(0, "sni/a.test.crt", pem+"\n"), "revision 2\n")
-		w.revises("apply -", w.site(site+chainOnly), "revision 3\n")
-		w.wantProblems("")
-
-		// The text stays the same, and only gains the file.
-		if err := os.Remove(filepath.Join(w.dir, "sni/a.test.ca")); err != nil {
-			t.Fatal(err)
-		}
-		w.revises("apply -", w.site(site), "revision 4\n")
-		w.revises("replace -", oneFile(0, "sni/a.test.ca", pem), "error: site.conf:", fault)
-		w.put("sni/a.test.ca", pem)
-		w.revises("apply -", w.site(site), "error: site.conf:", fault)
-		w.wantProblems("")
 	})
+}
+
+func TestACAByNameAloneIsAFaultOfARevision(t *testing.T) {
+	for _, s := range []situation{single, quorum, survivor} {
+		t.Run(s.String(), func(t *testing.T) { inWorld(t, s, false, (*world).tryNamedCAInRevisions) })
+	}
+}
+
+func (w *world) tryNamedCAInRevisions() {
+	const site = baseSite + " / ssl_certificate a.pem / ssl_sni_path sni"
+	w.changeOver()
+	pem := w.putNamedCertificate()
+	without := w.site(site)
+	w.put("sni/a.test.ca", pem)
+	with := w.site(site)
+	w.revises("apply -", with, "error: site.conf:", namedCAFault)
+
+	// A site that has stored the fault can still renew its certificates.
+	w.storeUnjudged(with)
+	w.wantProblems("misplaced")
+	w.revises("apply -", with, "no difference", "warning: site.conf:", namedCAFault)
+	w.revises("replace -", oneFile(0, "sni/a.test.crt", pem+"\n"), "revision 2\n")
+
+	// The text stays the same, and only loses or gains the file.
+	w.revises("apply -", without, "revision 3\n")
+	w.wantProblems("")
+	w.revises("replace -", oneFile(0, "sni/a.test.ca", pem), "error: site.conf:", namedCAFault)
+	w.revises("apply -", with, "error: site.conf:", namedCAFault)
+	w.revises("rollback", noUpload, "revision 4\n")
+	w.wantProblems("misplaced")
+
+	w.revises("apply -", w.site(site+chainOnly), "revision 5\n")
+	w.wantProblems("")
 }
 
 // mergeUnjudged merges the file of the last start as a release does that accepts its faults.

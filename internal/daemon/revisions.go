@@ -184,7 +184,7 @@ func (d *daemon) mergeDraft(ctx context.Context, now reload.State, r revision.Re
 	}
 	text := examineText(whole, draft.Statements)
 	last, _ := d.file.revisionText(now.View) // an unreadable revision can be replaced
-	if err := judgeDraft(r, text, last); err != nil {
+	if err := judgeDraft(r, draft, text, last); err != nil {
 		return nil, err
 	}
 	// A redirection that has failed leaves a file without a single byte.
