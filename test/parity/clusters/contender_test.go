@@ -171,10 +171,11 @@ func (p *pens) importedFile(s *site, members []string) string {
 
 var (
 	sessionRecipe = regexp.MustCompile("(?ms)^```pen\n(.*?)^stored_config$.*?^## A web application with sessions$.*?^```pen\n(.*?)^service .*?^service shop\n(.*?)^server ")
-	localLines    = regexp.MustCompile(`(?m)^(peers|listen|ssl_certificate|route) .*\n`)
+	localLines    = regexp.MustCompile(`(?m)^(peers|listen|ssl_certificate|route|response_timeout) .*\n`)
 )
 
 // recipeFile returns the manual's recipe for sessions in one file and without TLS, and checked TCP services.
+// A server has as long to respond as the peers give it.
 func recipeFile(s *site, members []string) string {
 	page, err := os.ReadFile("../../../docs/recipes.md")
 	s.must(err)
@@ -192,7 +193,7 @@ func recipeFile(s *site, members []string) string {
 		file += fmt.Sprintf("service %s\nlisten %s:%d\n%s%s", serviceName(port), lab.VIP, port, plain, servers)
 	}
 	for _, port := range webPorts {
-		file += fmt.Sprintf("service %s\nlisten %d\n%s%s", serviceName(port), port, parts[3], servers)
+		file += fmt.Sprintf("service %s\nlisten %d\nresponse_timeout 5m\n%s%s", serviceName(port), port, parts[3], servers)
 	}
 	return file
 }
