@@ -51,7 +51,8 @@ PENCTL, or else /run/pen/ctl. A token is read from PENCTL_TOKEN.
 
 With stored_config, apply FILE changes the whole cluster, replace NAME=FILE
 renews a certificate, edit opens the stored text, and rollback undoes the last
-of these.
+of these. A change that would stop a working site, or undo a change that your
+files have not seen, is refused unless the last word is anyway.
 
 Common queries: events, events -f, client ADDRESS, connections, servers,
 services, config, acl N. top shows problems, servers and events, and refreshes.
@@ -146,6 +147,8 @@ func (r *request) send(ctx context.Context, stdout, stderr io.Writer) int {
 		ask = r.printEscaped
 	case r.onTerminal(stdout):
 		ask = r.printForTerminal
+	case r.isReviewed():
+		ask = r.printWhole
 	case r.format == "table":
 		ask = r.printTable
 	}
@@ -176,11 +179,15 @@ func (r *request) send(ctx context.Context, stdout, stderr io.Writer) int {
 // request is what the command line asks for.
 type request struct {
 	control.Client
+	typed   []string // all of penctl's arguments
 	words   []string
 	format  string // json, text, table; empty: what suits the output
 	version bool
 
 	byDefault bool // nothing names a control port, so Addr is defaultAddress
+
+	overridable bool // the last reply is a refusal that `anyway` overrides
+	asks        bool // the user is asked what to do about such a refusal
 
 	follow bool          // go on with new events
 	wait   time.Duration // until poll says done; 0: not at all
@@ -190,7 +197,7 @@ type request struct {
 }
 
 func parse(args []string, preset string) (*request, error) {
-	r := &request{Notices: new(notice.List)}
+	r := &request{Notices: new(notice.List), typed: args}
 	// The token is not an option, which would show in ps. It is often the contents of a file.
 	r.Token = strings.TrimSpace(plaintext.Of([]byte(os.Getenv("PENCTL_TOKEN"))))
 	flags := flag.NewFlagSet("penctl", flag.ContinueOnError)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -9,16 +8,12 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
-	"os/signal"
 	"path"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"pen/internal/admin/control"
-	"pen/internal/base/notice"
 	"pen/internal/base/textfmt"
 	"pen/internal/config"
 )
@@ -45,44 +40,57 @@ type notReached struct{ error }
 // returns the exit status.
 func (r *request) upload(ctx context.Context, stdout, stderr io.Writer) (status int) {
 	at := r.uploadVerb()
-	verb, args, rest := r.words[at], r.words[at+1:], []string{"-"}
+	verb := r.words[at]
+	args, anyway, err := cutAnyway(r.words[at+1:])
+	r.words = append(slices.Clip(r.words[:at+1]), "-")
 	u := config.Upload{Files: map[string][]byte{}}
-	var err error
 	switch {
+	case err != nil:
+		err = notReached{err}
 	case !strings.Contains(r.Addr, "/"):
 		err = fmt.Errorf("%s needs pen's Unix socket, and %s is a TCP port", verb, r.Addr)
 	case verb == "edit":
-		var draft string
-		draft, err = r.edit(ctx, &u, args)
-		defer func() { finishEdit(draft, status, stderr) }()
-		// A Ctrl-C during the edit was meant for the editor.
-		var stop context.CancelFunc
-		ctx, stop = signal.NotifyContext(context.WithoutCancel(ctx), os.Interrupt)
-		defer stop()
+		return r.edit(ctx, args, anyway, stdout, stderr)
+	case len(args) == 0 && anyway:
+		err = notReached{fmt.Errorf("usage: penctl %s; a file named anyway is ./anyway", config.Lookup(verb).Usage())}
 	case len(args) == 0:
 		err = notReached{fmt.Errorf("usage: penctl %s", config.Lookup(verb).Usage())}
 	case strings.HasPrefix(args[0], "-") && !strings.Contains(args[0], "=") && isMissing(args[0]):
 		err = fmt.Errorf("%s has no option %s; usage: penctl %s", verb, args[0], config.Lookup(verb).Usage())
 	case verb == "apply":
 		u, err = config.ReadUpload(args[0])
-		rest = append(rest, args[1:]...)
+		r.words = append(r.words, args[1:]...)
 	case len(args) == 1 && isDirectory(args[0]):
 		err = supplyLineage(&u, args[0])
 	default:
 		err = supply(&u, args)
 	}
-	if err == nil {
-		r.Input, err = json.Marshal(u)
-	}
 	if err != nil {
-		fmt.Fprintln(stderr, "penctl:", err)
-		if _, ok := errors.AsType[notReached](err); ok {
-			return unreachable
-		}
-		return refused
+		return failUpload(stderr, err)
 	}
-	r.words = slices.Concat(r.words[:at+1], rest)
+	return r.sendUpload(ctx, u, anyway, stdout, stderr)
+}
+
+// sendUpload sends the command with its files, and returns the exit status.
+func (r *request) sendUpload(ctx context.Context, u config.Upload, anyway bool, stdout, stderr io.Writer) int {
+	input, err := json.Marshal(u)
+	if err != nil {
+		return failUpload(stderr, err)
+	}
+	r.Input = input
+	if anyway {
+		r.words = append(r.words, config.Anyway)
+	}
 	return r.send(ctx, stdout, stderr)
+}
+
+// failUpload reports why nothing was sent, and returns the exit status.
+func failUpload(stderr io.Writer, err error) int {
+	fmt.Fprintln(stderr, "penctl:", err)
+	if _, ok := errors.AsType[notReached](err); ok {
+		return unreachable
+	}
+	return refused
 }
 
 // supply reads the files of the arguments NAME[=FILE], which may be pipes.
@@ -119,84 +127,6 @@ func supplyLineage(u *config.Upload, dir string) (err error) {
 func isDirectory(name string) bool {
 	info, err := os.Stat(name)
 	return err == nil && info.IsDir()
-}
-
-// edit lets the user edit a text of the current revision, in the temporary file that it returns.
-func (r *request) edit(ctx context.Context, u *config.Upload, args []string) (draft string, err error) {
-	name := ""
-	if len(args) > 0 && !strings.Contains(args[0], "=") {
-		name, args = args[0], args[1:]
-	}
-	if err := supply(u, args); err != nil {
-		return "", err
-	}
-	name, text, err := r.currentText(ctx, name, &u.Base)
-	if err != nil {
-		return "", err
-	}
-	dir, err := os.MkdirTemp("", "penctl-")
-	if err != nil {
-		return "", err
-	}
-	draft = filepath.Join(dir, "pen.conf") // the name by which editors know the syntax
-	if err := os.WriteFile(draft, text, 0o600); err != nil {
-		return draft, err
-	}
-	editor := cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), defaultEditor())
-	cmd := exec.Command("sh", "-c", editor+` "$1"`, "sh", draft)
-	cmd.Stdin = os.Stdin
-	cmd.Stdout = os.Stdout
-	cmd.Stderr = os.Stderr
-	if err := cmd.Run(); err != nil {
-		return draft, fmt.Errorf("%s: %w: nothing was changed", editor, err)
-	}
-	err = supplyFile(u, name, draft)
-	if bytes.Equal(u.Files[path.Clean(name)], text) {
-		r.Notices.Add(notice.Notice{Kind: notice.KindHint, Text: "the text is unchanged; an editor with its own window must wait for it, as with VISUAL='code --wait'"})
-	}
-	return draft, err
-}
-
-// defaultEditor prefers the one that Debian's alternatives select.
-func defaultEditor() string {
-	if _, err := exec.LookPath("editor"); err == nil {
-		return "editor"
-	}
-	return "vi"
-}
-
-// currentText fetches a text of the current revision, by default the main one, and sets number.
-func (r *request) currentText(ctx context.Context, name string, number *int) (_ string, text []byte, err error) {
-	ask := func(words ...string) (reply []byte) {
-		if err != nil {
-			return nil
-		}
-		if reply, err = r.Ask(ctx, words...); err != nil {
-			err = notReached{r.explain(err)}
-		} else if control.Refused(reply) {
-			err = errors.New(strings.TrimSpace(strings.TrimPrefix(string(reply), control.Refusal)))
-		}
-		return reply
-	}
-	for line := range bytes.Lines(ask("revisions")) {
-		_, _ = fmt.Sscan(string(line), number) // the next request fails without one
-	}
-	r.Notices.Take() // they describe that list
-	main, _, _ := strings.Cut(string(ask("revisions", "files", strconv.Itoa(*number))), "\n")
-	name = cmp.Or(name, main)
-	text = ask("revisions", "show", strconv.Itoa(*number), name)
-	return name, text, err
-}
-
-// finishEdit removes the edited text, unless it was not accepted.
-func finishEdit(draft string, status int, stderr io.Writer) {
-	switch {
-	case draft == "":
-	case status == done:
-		_ = os.RemoveAll(filepath.Dir(draft)) // it is temporary anyway
-	default:
-		fmt.Fprintln(stderr, "penctl: your text is in", draft)
-	}
 }
 
 // printEscaped prints a stored text for a terminal, which must not obey control characters in it.

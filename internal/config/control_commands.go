@@ -38,7 +38,7 @@ var queryKeywords = []Keyword{
 	machineKeyword,
 	notOriginal(queryKeyword("rebalance", "spread the remembered clients evenly over the servers, without closing connections")),
 	queryKeyword("recent", "list the clients of the last SECONDS, by default 300", optionalInt("SECONDS")),
-	notOriginal(queryKeyword("reload", "read the configuration file again, as on SIGHUP", Arg{Name: "check", Type: TypeEnum, Among: []string{"check"}, Optional: true})),
+	notOriginal(queryKeyword("reload", "read the configuration file again, as on SIGHUP", optionalWord("check"), optionalWord(Anyway))),
 	notOriginal(queryKeyword("reopen", "reopen the log files after a rotation, without reading the settings")),
 	notOriginal(queryKeyword("revert", "reset the settings to those of the file", optionalNode, Arg{Name: "check", Type: TypeEnum, Among: []string{"check"}, Optional: true})),
 	queryKeyword("servers", "list the servers, one per line"),

@@ -36,14 +36,23 @@ var allowLocalKeyword = reloaded(atStart(Keyword{
 	reply: func(_ *Statement, _ *state.View, l *Local) string { return line(strings.Join(l.Allowed, "\n")) },
 }))
 
+// Anyway is the last word of a command whose change is to be made even if it stops a site, or undoes
+// another change.
+const Anyway = "anyway"
+
 var (
 	applyKeyword = notOriginal(queryKeyword("apply", "make a file, with all that it names, the next revision of the stored configuration",
-		Arg{Name: "FILE", Type: TypePath}, optionalWord("check")))
-	replaceKeyword   = notOriginal(queryKeyword("replace", "replace files of the current revision, such as a certificate", Arg{Name: "NAME[=FILE] ...", Type: TypePath, list: true}))
-	editKeyword      = notOriginal(queryKeyword("edit", "edit the text of the current revision with $VISUAL or $EDITOR", optionalText("NAME"), optionalText("NAME=FILE ...")))
+		Arg{Name: "FILE", Type: TypePath}, optionalWord("check"), optionalWord(Anyway)))
+	replaceKeyword   = notOriginal(queryKeyword("replace", "replace files of the current revision, such as a certificate", Arg{Name: "NAME[=FILE] ...", Type: TypePath, list: true}, optionalWord(Anyway)))
+	editKeyword      = notOriginal(queryKeyword("edit", "edit the text of the current revision with $VISUAL or $EDITOR", optionalText("NAME"), optionalText("NAME=FILE ..."), optionalWord(Anyway)))
 	rollbackKeyword  = notOriginal(queryKeyword("rollback", "go back to revision N, by default the previous one", optionalText("N"), optionalText("keep"), optionalWord("check")))
 	revisionsKeyword = notOriginal(queryKeyword("revisions", "list the revisions that are kept", optionalWord("show", "files", "drop"), optionalText("N"), optionalText("NAME")))
 )
+
+// takesAnyway reports whether the keyword's last argument is the word Anyway.
+func (k *Keyword) takesAnyway() bool {
+	return len(k.Args) > 0 && k.Args[len(k.Args)-1].Name == Anyway
+}
 
 func optionalText(name string) Arg { return Arg{Name: name, Type: TypeText, Optional: true} }
 

@@ -57,10 +57,11 @@ func (d *daemon) changeState(ctx context.Context, by string, ops []state.Op, for
 	}
 	stamp := state.Timestamp{Wall: state.At(time.Now())}
 	c := state.Command{Time: d.clock.At(time.Now()), By: d.Author(by), Ops: append(slices.Clip(ops), stamp)}
-	if err := d.checkOnAllNodes(ctx, c); err != nil {
+	c, err := d.checkProposal(ctx, c)
+	if err != nil {
 		return err
 	}
-	c, err := d.checkChange(ctx, c)
+	c, err = d.checkChange(ctx, c)
 	if err != nil {
 		return err
 	}

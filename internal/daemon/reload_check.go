@@ -66,5 +66,6 @@ func (d *daemon) dryRun(ctx context.Context, before *state.View, ops []state.Op)
 	if err != nil {
 		return nil, err
 	}
-	return after, d.checkOnAllNodes(ctx, c)
+	_, err = d.checkProposal(ctx, c)
+	return after, err
 }

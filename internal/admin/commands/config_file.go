@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/internal/config"
+	"pen/internal/node/review"
 )
 
 // The commands that read or write the configuration file.
@@ -14,12 +15,20 @@ import (
 func (h *Handler) reload(ctx context.Context, r request) error {
 	var reply []string
 	var err error
+	ctx = review.Begin(ctx, r.saysAnyway())
+	command := "reload"
 	if r.arg(0) == "check" {
+		command = "reload check"
 		reply, err = h.CheckReload(ctx, r.force)
 	} else if err = h.ReopenLogs(ctx); err == nil {
 		reply, err = h.Reload(ctx, r.by, r.force)
 	}
-	return r.replyLines(reply, err)
+	// Nobody could add the word to a signal or a start, so these are never refused.
+	note := "correct the file, since SIGHUP or the next start would apply it"
+	if h.Local().Clustered() {
+		note = "correct the file, since SIGHUP would apply it"
+	}
+	return r.replyLines(reply, r.withWayOut(err, command, note))
 }
 
 func (h *Handler) include(ctx context.Context, r request) error {

@@ -14,6 +14,7 @@ import (
 	"pen/internal/admin/facts"
 	"pen/internal/base/notice"
 	"pen/internal/base/textfmt"
+	"pen/internal/node/revision"
 	"pen/state"
 )
 
@@ -95,10 +96,11 @@ func (h *Handler) settingEvents() (all []facts.Event) {
 		c := &changes[i]
 		by := cmp.Or(shortBy(c.By), "unknown")
 		all = append(all, facts.Event{
-			Time: c.Time.Time(),
-			Kind: facts.EventSetting,
-			By:   by,
-			Text: by + ": " + shortText(c, withNames(h.changedText(c, maxEventOps), c, names[i])),
+			Time:       c.Time.Time(),
+			Kind:       facts.EventSetting,
+			By:         by,
+			Text:       by + ": " + shortText(c, withNames(h.changedText(c, maxEventOps), c, names[i])),
+			Overridden: revision.IsOverridden(c.By),
 		})
 	}
 	return all
@@ -117,7 +119,7 @@ func shortText(c *state.Change, text string) string {
 	if len(text) > maxEventText {
 		text = textfmt.Truncate(strings.ToValidUTF8(text, ""), maxEventText) + " ..."
 	}
-	return text
+	return text + overrideText(c.By)
 }
 
 // ownEvents returns the events that only this node knows of. node is its name; empty: it is standalone.

@@ -13,6 +13,7 @@ import (
 
 	"pen/internal/base/notice"
 	"pen/internal/config"
+	"pen/internal/node/review"
 	"pen/internal/node/revision"
 	"pen/state"
 )
@@ -34,7 +35,11 @@ func (h *Handler) upload(ctx context.Context, r request) error {
 	if err := json.NewDecoder(io.LimitReader(r.input, maxUpload)).Decode(&want.Upload); err != nil {
 		return replyError(r.w, fmt.Errorf("receive the files, of at most %d bytes: %w", config.MaxRevisionBytes, err))
 	}
-	return r.replyLines(h.Revise(ctx, r.name()+", "+r.by, want, r.arg(1) == "check", r.force))
+	if want.Lineage == "" { // nobody is there to repeat certbot's hook
+		ctx = review.Begin(ctx, r.saysAnyway())
+	}
+	reply, err := h.Revise(ctx, r.name()+", "+r.by, want, r.arg(1) == "check", r.force)
+	return r.replyLines(reply, r.withWayOut(err, r.name()+" ..."))
 }
 
 func (h *Handler) rollback(ctx context.Context, r request) error {

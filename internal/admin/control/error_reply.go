@@ -8,6 +8,9 @@ import (
 // Refusal begins every error reply that the original does not have.
 const Refusal = "error: "
 
+// WayOut begins the last line of a refusal that the operator may override. The command for that follows.
+const WayOut = "nothing was changed; if you mean it, run: "
+
 // Refused reports whether a reply says that the command was not carried out: by
 // one of the original's texts, or by a line that begins with "error: ". Many
 // commands of the original answer nothing at all, also when they fail.

@@ -32,6 +32,9 @@ type Event struct {
 	Text    string    `json:"text"`             // what has happened, in words
 	Cause   string    `json:"cause,omitempty"`  // see Move.Cause
 
+	// Overridden says that a change was made with the word `anyway`, and would have been refused without it.
+	Overridden bool `json:"overridden,omitempty"`
+
 	// CheckPort is the health_port at which the server has failed, if its clients use another port.
 	CheckPort uint16 `json:"-"`
 }

@@ -4,18 +4,40 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/base/textfmt"
+	"pen/internal/config"
 	"pen/state"
 )
 
 // Origin splits the author of a change into the command that added or dropped a revision, without
 // its arguments, and the requester. For any other change, command is empty.
 func Origin(by string) (command, requester string) {
+	by = strings.TrimPrefix(by, overriddenReload)
 	line, requester, found := strings.Cut(by, ", ")
 	command, _, _ = strings.Cut(line, " ")
 	if found && (line == "restore" || slices.Contains([]string{"apply", "edit", "replace", "rollback", "revisions"}, command)) {
 		return command, requester
 	}
 	return "", by
+}
+
+// overriddenReload precedes the requester of a reload that needed the word `anyway`.
+const overriddenReload = "reload " + config.Anyway + ", "
+
+// MarkOverridden returns the author of an apply, edit, replace or reload, with the note that the change
+// needed the word `anyway`. Origin ignores the note.
+func MarkOverridden(by string) string {
+	marked := overriddenReload + by
+	if command, requester := Origin(by); command != "" {
+		marked = command + " " + config.Anyway + ", " + requester
+	}
+	return textfmt.Truncate(marked, state.MaxText)
+}
+
+// IsOverridden reports whether the command in the author of a change ends with the word `anyway`.
+func IsOverridden(by string) bool {
+	_, requester := Origin(by)
+	return strings.HasSuffix(strings.TrimSuffix(by, requester), " "+config.Anyway+", ")
 }
 
 // A Summary says how a revision differs from the one before it.
