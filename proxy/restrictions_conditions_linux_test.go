@@ -64,6 +64,25 @@ var conditionScenarios = []httpScenario{
 			s.wantAnew("/", c.ofCCBot, "User-Agent", "CCBot")
 		}
 	}},
+	{name: "a preflight that is exempt from auth gets no body, and its client keeps the connection", run: func(s *httpRig) {
+		const key = "0123456789abcdef"
+		withKey := []string{"Authorization", "Bearer " + key}
+		preflight := func(target string) string {
+			return s.do("OPTIONS", target, nil, "Access-Control-Request-Method", "PUT")
+		}
+		file := certtest.WriteFile(s.t, s.t.TempDir(), "keys", []byte("shop "+key))
+		s.restrict("", state.Restriction{Kind: state.RestrictBearer, Value: file, When: unlessMethod("OPTIONS")})
+		first := s.do("OPTIONS", "/peer", nil, withKey...)
+		s.awaitIdle()
+		s.want(preflight("/status/204"), "204 ")
+		s.awaitIdle()
+		s.want(s.do("GET", "/peer", nil, withKey...), first)
+		s.want(preflight("/"), "200 ")
+		s.want(preflight("/stream"), "200 ")
+		eventually(s.t, "the endless response is given up", func() bool { return s.sites[0].held.Load()+s.sites[1].held.Load() == 0 })
+		s.want(s.do("GET", "/size", nil, withKey...), "200 0")
+		s.want(s.do("OPTIONS", "/", nil)[:3], "401")
+	}},
 	{name: "auth bearer logs the key's name, and a wrong key as a wrong password", run: func(s *httpRig) {
 		const key = "0123456789abcdef"
 		logged := s.logWith(func(r *HTTPRecord) string {

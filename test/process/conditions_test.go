@@ -187,7 +187,9 @@ func TestRecipeForAPIKeys(t *testing.T) {
 		const origin = "-H 'Origin: https://www.example.com' "
 		const allowed = "access-control-allow-origin: https://www.example.com"
 		preflight := "-X OPTIONS -H 'Access-Control-Request-Method: POST' -H 'Access-Control-Request-Headers: authorization'"
-		s.gets(origin+preflight+app, "200", allowed, "access-control-allow-headers: authorization")
+		s.gets(origin+preflight+app, "200", allowed, "access-control-allow-headers: authorization", "content-length: 0")
+		s.gets("-X OPTIONS"+app, "401")
+		s.gets("-d a "+preflight+app, "401")
 		s.gets(origin+"-d a --oauth2-bearer "+key+app, "200", allowed, "post /")
 		s.gets(origin+"-d a --oauth2-bearer x"+key+app, "401", allowed, "www-authenticate: bearer")
 		s.gets(app, "401")

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"net/http"
 	"slices"
 
 	"pen/proxy/internal/http1"
@@ -17,12 +18,21 @@ type condition struct {
 	methods []string
 	text    *textset.Set // for a header, unless the texts are in a file
 
+	// exemptsOnlyPreflights is set for an auth line that exempts OPTIONS, but not GET. Many applications
+	// answer both methods alike.
+	exemptsOnlyPreflights bool
+
 	clients     state.List
 	isAllowList bool // the checks of a change ensure this, but those of a stored state may have differed
 }
 
-func newCondition(view *state.View, c state.Clause) condition {
+func newCondition(view *state.View, line state.Restriction) condition {
+	c := line.When
 	compiled := condition{methods: c.MethodSet(), text: textset.Of(c.Text)}
+	compiled.exemptsOnlyPreflights = line.IsAuth() &&
+		c.Unless &&
+		slices.Contains(compiled.methods, http.MethodOptions) &&
+		!slices.Contains(compiled.methods, http.MethodGet)
 	if c.Client != "" {
 		compiled.clients = c.List()
 		compiled.isAllowList = view.IsAllowList(compiled.clients)
@@ -36,6 +46,8 @@ var methodOverrides = []string{"X-HTTP-Method-Override", "X-HTTP-Method", "X-Met
 // applies reports whether a line that covers the request's path applies to the request.
 func (q *inquiry) applies(r *restriction) bool {
 	switch {
+	case r.condition.exemptsOnlyPreflights && bytes.HasPrefix(q.Head, []byte("OPTIONS ")):
+		return !q.admitPreflight()
 	case r.When.Methods != "":
 		return r.appliesToMethod(q.Head)
 	case r.When.Client != "":
@@ -44,6 +56,22 @@ func (q *inquiry) applies(r *restriction) bool {
 		return isUnclear || r.owner.backend.Permits(r.condition.clients, client) != r.When.Unless
 	case r.When.Header != "":
 		return r.appliesToHeader(q.Head)
+	}
+	return true
+}
+
+// admitPreflight reports whether an OPTIONS request has the form of a CORS preflight. Anybody can send
+// that form, so the response then loses its body.
+func (q *inquiry) admitPreflight() bool {
+	hasBody := q.Parser.Request().BodySize() > 0 || hasField(q.Head, "Transfer-Encoding")
+	if hasBody || hasField(q.Head, "Upgrade") || !hasField(q.Head, "Access-Control-Request-Method") {
+		return false
+	}
+	q.headOnly = true
+	if q.Reason == Responded {
+		empty := *q.Response
+		empty.Body = ""
+		q.Response = &empty
 	}
 	return true
 }

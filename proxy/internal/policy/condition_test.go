@@ -2,6 +2,7 @@ package policy_test
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 
 const (
 	upgrade  = "Upgrade: websocket"
+	asksCORS = "Access-Control-Request-Method: PUT"
 	rightKey = "Authorization: Bearer 0123456789abcdef"
 )
 
@@ -125,10 +127,50 @@ func TestOnlyAServiceThatTestsAMethodRemovesOverrides(t *testing.T) {
 
 func TestAnExemptRequestLosesItsForgedIdentity(t *testing.T) {
 	s := newSite(t, "auth forward sso / Remote-User unless method OPTIONS; "+server+"; service sso; "+server)
-	got := s.expect("front /", clerk, "OPTIONS /", "Remote-User: root")
+	got := s.expect("front /", clerk, "OPTIONS /", asksCORS, "Remote-User: root")
 	equal(t, "checks", len(got.checks), 0)
 	contains(t, got.head, "root", false)
 	s.expect("302 front", clerk, "GET /")
+}
+
+func TestAuthExemptsOnlyAPreflightAndWithholdsItsBody(t *testing.T) {
+	const (
+		keys                     = "auth bearer /keys unless method OPTIONS; "
+		whole, headOnly, refused = "whole", "head only", "refused"
+	)
+	for _, c := range []struct {
+		lines  string
+		fields []string
+		want   string
+	}{
+		{keys + server, []string{asksCORS}, headOnly},
+		{keys + server, []string{asksCORS, "Content-Length: 0"}, headOnly},
+		{keys + server, nil, refused},
+		{keys + server, []string{rightKey}, whole},
+		{keys + server, []string{asksCORS, "Content-Length: 1"}, refused},
+		{keys + server, []string{asksCORS, "Transfer-Encoding: chunked"}, refused},
+		{keys + server, []string{asksCORS, "Connection: upgrade", upgrade}, refused},
+		{keys + "respond 200 page", []string{asksCORS}, headOnly},
+		{keys + "respond 200 page", []string{rightKey}, whole},
+		{"route * app; service app; " + keys + server, []string{asksCORS}, headOnly},
+		{keys + "auth forward sso /; " + server + "; service sso; " + server, []string{asksCORS, session}, headOnly},
+		{"auth basic /users unless method POST OPTIONS; " + server, nil, refused},
+		{"auth basic /users unless method GET OPTIONS; " + server, []string{asksCORS}, whole},
+		{"auth basic /users unless method POST; " + server, []string{asksCORS}, refused},
+		{"auth basic /users if method OPTIONS; " + server, []string{asksCORS}, refused},
+		{"auth bearer /keys unless method OPTIONS except /a; " + server, []string{asksCORS}, whole},
+		{"path / deny unless method OPTIONS; " + server, nil, whole},
+	} {
+		client := newSite(t, c.lines).connect(clerk)
+		r, got := client.send("OPTIONS /a", c.fields...), headOnly
+		switch {
+		case r.status == http.StatusUnauthorized:
+			got = refused
+		case r.status != 0 && r.Response.Body != "", r.status == 0 && strings.HasSuffix(client.response(), "page"):
+			got = whole
+		}
+		equal(t, fmt.Sprint(c.lines, c.fields), got, c.want)
+	}
 }
 
 func TestAuthBearer(t *testing.T) {

@@ -40,7 +40,7 @@ func (q *inquiry) edits() (_ http1.Edits, edited bool) {
 		last = to.rules.Load()
 	}
 	q.readPreference(&last.editing, q.Head)
-	if !entry.edits && !last.edits && q.strip == 0 && q.path == "" && !q.private {
+	if !entry.edits && !last.edits && q.strip == 0 && q.path == "" && !q.private && !q.headOnly {
 		return http1.Edits{}, false
 	}
 	e := q.Connection.edits(q.certified)
@@ -52,6 +52,7 @@ func (q *inquiry) edits() (_ http1.Edits, edited bool) {
 	e.Strip = int(q.strip)
 	e.SetsCookie = q.Cookies != nil
 	e.Private = q.private
+	e.HeadOnly = q.headOnly
 	e.Timeout = cmp.Or(last.timeout, entry.timeout)
 	return e, true
 }

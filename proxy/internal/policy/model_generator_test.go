@@ -134,12 +134,15 @@ func (d dice) request() (_ *modelRequest, plain bool) {
 		r.fields["Connection"] = "Upgrade"
 		r.fields["Upgrade"] = "websocket"
 	}
+	if r.method == http.MethodOptions {
+		r.fields["Access-Control-Request-Method"] = d.pick("", "PUT", "PUT")
+	}
 	maps.DeleteFunc(r.fields, func(_, value string) bool { return value == "" })
 	if r.method == http.MethodConnect {
 		r.host = d.pick("www.test:443", "api.test:443", "other.example:443")
 		return r, true
 	}
-	if r.method == http.MethodPost {
+	if r.method == http.MethodPost || (r.method == http.MethodOptions && d.oneIn(4)) {
 		r.body = 10 + d.IntN(2) + 10*d.IntN(2)
 	}
 	r.routed = cmp.Or(
@@ -208,7 +211,11 @@ func (want expectation) differs(got result, c *conn, plain bool) string {
 	case want.path == "": // a tunnel's response is not cached
 		return ""
 	}
-	if private := strings.Contains(c.response(), "private"); private != want.private && (plain || want.private) {
+	response := c.response()
+	if noBody := !strings.HasSuffix(response, "page"); noBody != want.noBody && (plain || want.noBody) {
+		return "another body"
+	}
+	if private := strings.Contains(response, "private"); private != want.private && (plain || want.private) {
 		return "another privacy"
 	}
 	return ""

@@ -72,6 +72,7 @@ type expectation struct {
 	abuse   bool
 	path    string
 	private bool
+	noBody  bool     // the client gets only the head of the server's response
 	dropped []string // headers of the client that the server must not get
 }
 
@@ -297,7 +298,17 @@ func (v *visit) apply(l modelLine) {
 	}
 	v.private = v.private || strings.Contains(l.condition, " client ")
 	if l.condition != "" && !v.meets(strings.Fields(l.condition)) {
-		return
+		needsPreflight := kind == "auth" &&
+			v.method == http.MethodOptions &&
+			strings.HasPrefix(l.condition, "unless method") &&
+			!strings.Contains(l.condition, "GET")
+		if !needsPreflight {
+			return
+		}
+		if v.fields["Access-Control-Request-Method"] != "" && v.body == 0 {
+			v.noBody = true
+			return
+		}
 	}
 	v.private = true
 	credentials := "Authorization: " + v.fields["Authorization"]

@@ -330,7 +330,7 @@ func (c *conn) judge(check *policy.AuthCheck) (forwardauth.Verdict, error) {
 
 // response returns what the client gets of a server's response to the latest request.
 func (c *conn) response() string {
-	const plain = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
+	const plain = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\npage"
 	if !c.EditsResponse() {
 		return plain
 	}
