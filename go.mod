@@ -7,7 +7,6 @@ toolchain go1.27.5
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/cilium/ebpf v0.22.0
-	github.com/coregx/ahocorasick v0.3.1
 	github.com/gaissmai/bart v0.32.2
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/google/go-cmp v0.7.0

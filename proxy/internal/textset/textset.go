@@ -8,28 +8,20 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/coregx/ahocorasick"
-
 	"pen/internal/base/plaintext"
 )
 
-// Bounds of a file. The automaton takes up to 512 bytes for each byte of an ASCII text, so the sum of the
-// lengths is bounded too.
+// Bounds of a file.
 const (
 	maxTexts      = 10_000
 	maxTextBytes  = 512
 	maxTotalBytes = 256 << 10
 )
 
-// window is how many bytes of a value are put into lower case and searched at a time. Windows overlap by
-// less than maxTextBytes, so no byte is read more than twice.
-const window = 2 * maxTextBytes
-
 // Set is some texts. It is immutable. The zero value has none.
 type Set struct {
-	automaton *ahocorasick.Automaton
-	texts     []string // in lower case, sorted, and without duplicates
-	longest   int
+	automaton *automaton // nil without texts
+	texts     []string   // in lower case, sorted, and without duplicates
 }
 
 // Of returns the set of one text, of up to 512 bytes. The empty text occurs in every value.
@@ -79,13 +71,17 @@ func withoutComment(line string) string {
 func build(texts []string) *Set {
 	s := &Set{}
 	for _, text := range texts {
-		s.texts = append(s.texts, string(lower(make([]byte, len(text)), []byte(text))))
-		s.longest = max(s.longest, len(text))
+		folded := []byte(text)
+		for i, c := range folded {
+			folded[i] = lower(c)
+		}
+		s.texts = append(s.texts, string(folded))
 	}
 	slices.Sort(s.texts)
 	s.texts = slices.Compact(s.texts)
-	// Build fails only without texts, or for the empty one. Neither needs an automaton.
-	s.automaton, _ = ahocorasick.NewBuilder().SetMatchKind(ahocorasick.LeftmostFirst).AddStrings(s.texts).Build()
+	if len(s.texts) > 0 {
+		s.automaton = newAutomaton(s.texts)
+	}
 	return s
 }
 
@@ -94,30 +90,5 @@ func (s *Set) Texts() []string { return s.texts }
 
 // OccursIn reports whether value contains one of the texts.
 func (s *Set) OccursIn(value []byte) bool {
-	if s.automaton == nil {
-		return len(s.texts) > 0
-	}
-	var room [window]byte
-	for {
-		// IsMatch would search the rest of the value for each first letter, again and again.
-		if _, found := s.automaton.Find(lower(room[:], value), 0); found {
-			return true
-		}
-		if len(value) <= window {
-			return false
-		}
-		value = value[window-(s.longest-1):]
-	}
-}
-
-// lower copies as much of text as fits into room, with ASCII letters in lower case, and returns the copy.
-func lower(room, text []byte) []byte {
-	room = room[:min(len(room), len(text))]
-	for i, c := range text[:len(room)] {
-		if 'A' <= c && c <= 'Z' {
-			c += 'a' - 'A'
-		}
-		room[i] = c
-	}
-	return room
+	return s.automaton != nil && s.automaton.occursIn(value)
 }

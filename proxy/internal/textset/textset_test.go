@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -72,7 +73,7 @@ func TestWhatAValueContains(t *testing.T) {
 func TestTextIsFoundAtEveryPlaceOfALongValue(t *testing.T) {
 	for _, text := range []string{"B", "Bot", strings.Repeat("b", maxTextBytes)} {
 		s := Of(text)
-		for at := range 2*window + 2 {
+		for at := range 2 * maxTextBytes {
 			value := append(bytes.Repeat([]byte("x"), at), text...)
 			if !s.OccursIn(value) || s.OccursIn(value[:len(value)-1]) {
 				t.Fatalf("%.9q after %d bytes: got %v, and without its last byte %v", text, at, s.OccursIn(value), s.OccursIn(value[:len(value)-1]))
@@ -100,6 +101,81 @@ func TestSearchAllocatesNothing(t *testing.T) {
 	s, value := parsed(t, crawlers(200)), []byte(strings.Repeat(browser, 20))
 	if n := testing.AllocsPerRun(10, func() { s.OccursIn(value) }); n != 0 {
 		t.Errorf("got %v allocations, want none", n)
+	}
+}
+
+// largestList returns a file at the limits whose texts have little in common.
+func largestList() string {
+	var file strings.Builder
+	random := rand.New(rand.NewPCG(1, 2))
+	for range maxTexts {
+		fmt.Fprintf(&file, "%016x%08x\n", random.Uint64(), random.Uint32())
+	}
+	return file.String()
+}
+
+func TestMemoryIsInProportionToTheList(t *testing.T) {
+	file := largestList()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	parsed(t, file)
+	runtime.ReadMemStats(&after)
+	if got := after.TotalAlloc - before.TotalAlloc; got > 40*maxTotalBytes {
+		t.Errorf("reading %d bytes allocates %d", len(file), got)
+	}
+}
+
+// Texts of two letters begin with each other, and overlap, far more often than real ones.
+func TestSimilarTextsAreFoundAsByASearchForEach(t *testing.T) {
+	random := rand.New(rand.NewPCG(3, 4))
+	word := func(letters int) (text string) {
+		for range letters {
+			text += string(rune('a' + random.IntN(2)))
+		}
+		return text
+	}
+	for range 5000 {
+		var texts []string
+		for range 1 + random.IntN(8) {
+			texts = append(texts, word(1+random.IntN(8)))
+		}
+		value := word(random.IntN(10))
+		want := slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(value, text) })
+		if got := build(texts).OccursIn([]byte(value)); got != want {
+			t.Fatalf("%q in %q: got %v, want %v", texts, value, got, want)
+		}
+	}
+}
+
+// BenchmarkWorstCase searches values that nearly match many texts at every position.
+func BenchmarkWorstCase(b *testing.B) {
+	for _, length := range []int{maxTotalBytes / maxTexts, maxTextBytes} {
+		var texts []string
+		for i := range maxTotalBytes / length {
+			texts = append(texts, fmt.Sprintf("%s%05d", strings.Repeat("a", length-5), i))
+		}
+		s := build(texts)
+		for _, size := range []int{4 << 10, 16 << 10, 64 << 10} {
+			value := bytes.Repeat([]byte("a"), size)
+			b.Run(fmt.Sprintf("length=%d/bytes=%d", length, size), func(b *testing.B) {
+				for b.Loop() {
+					s.OccursIn(value)
+				}
+			})
+		}
+	}
+}
+
+// BenchmarkWalkOfTheLargestList nearly matches one text after another, so that few states are in a cache.
+func BenchmarkWalkOfTheLargestList(b *testing.B) {
+	s := parsed(b, largestList())
+	var value []byte
+	for _, i := range rand.Perm(maxTexts)[:2800] {
+		value = append(value, s.texts[i][:len(s.texts[i])-2]+" "...)
+	}
+	b.SetBytes(int64(len(value)))
+	for b.Loop() {
+		s.OccursIn(value)
 	}
 }
 
