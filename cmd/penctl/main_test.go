@@ -102,7 +102,12 @@ func answer(ctx context.Context, _ control.Peer, line string, w io.Writer) {
 // serve answers until the test ends.
 func serve(t testing.TB, addr string) string {
 	t.Helper()
-	s := control.New(control.Options{Handler: answer})
+	return serveWith(t, addr, answer)
+}
+
+func serveWith(t testing.TB, addr string, handler func(context.Context, control.Peer, string, io.Writer)) string {
+	t.Helper()
+	s := control.New(control.Options{Handler: handler})
 	if err := s.Listen(t.Context(), addr, false); err != nil {
 		t.Fatal(err)
 	}

@@ -118,6 +118,7 @@ func enums(context Context) map[string][]string {
 // of `path` and `auth`.
 func controlValues() map[string][]string {
 	all := enums(InControl)
+	all["reload"] = strings.Fields(lastWords)
 	all["state"] = state.ServerStates
 	all["if"] = state.ClauseSubjects
 	all["unless"] = slices.DeleteFunc(slices.Clone(state.ClauseSubjects), func(subject string) bool { return subject == "header" })
@@ -126,6 +127,10 @@ func controlValues() map[string][]string {
 
 // afterRestriction are the words that may follow the restriction of a `path` or `auth` command.
 const afterRestriction = "if unless except"
+
+// lastWords may end an apply, a reload or a rollback. After replace and edit, Anyway is proposed only once
+// it has been begun, since it would hide the files.
+const lastWords = "check " + Anyway
 
 // beforeName are penctl's options and prefixes that take one value, and may precede the command.
 var beforeName = []string{"-o", "-t", "-i", "--instance", "service"}
@@ -205,6 +210,9 @@ func completeBash() string {
 	fmt.Fprintf(&b, "\t\tserver) ((COMP_CWORD > i + 1)) && COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", strings.Join(slices.Concat(serverKeys, serverActions), " "))
 	fmt.Fprintf(&b, "\t\tpath|auth) [[ ${COMP_WORDS[i]} == path ]] && ((COMP_CWORD == i + 2)) && COMPREPLY=($(compgen -W '%s' -- \"$cur\"))\n", strings.Join(state.RestrictionKeywords, " "))
 	fmt.Fprintf(&b, "\t\t\t((COMP_CWORD > i + 2)) && COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", afterRestriction)
+	fmt.Fprintf(&b, "\t\tapply) ((COMP_CWORD > i + 1)) && COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", lastWords)
+	fmt.Fprintf(&b, "\t\treload|rollback) COMPREPLY=($(compgen -W '%s' -- \"$cur\")); return ;;\n", lastWords)
+	fmt.Fprintf(&b, "\t\treplace|edit) [[ $cur == any* ]] && COMPREPLY=($(compgen -f -W %s -- \"$cur\")); return ;;\n", Anyway)
 	b.WriteString("\t\tacl) ((COMP_CWORD == i + 2)) && COMPREPLY=($(compgen -W 'permit deny' -- \"$cur\"))\n")
 	b.WriteString("\t\t\t[[ $prev == permit || $prev == deny ]] && COMPREPLY=($(compgen -W 'country' -- \"$cur\")); return ;;\n\t\tesac\n\tdone\n")
 	b.WriteString("\t_penctl_at_command \"${COMP_WORDS[@]:1:COMP_CWORD-1}\" || return 0\n")
@@ -247,6 +255,8 @@ func completeZsh() string {
 	b.WriteString("\tif (( ${words[(I)acl]} > 0 && CURRENT == ${words[(I)acl]} + 2 )); then\n\t\tcompadd permit deny\n\t\treturn\n\tfi\n")
 	fmt.Fprintf(&b, "\tif (( ${words[(I)path]} > 0 && CURRENT == ${words[(I)path]} + 2 )); then\n\t\tcompadd %s\n\t\treturn\n\tfi\n", strings.Join(state.RestrictionKeywords, " "))
 	fmt.Fprintf(&b, "\tif (( ${words[(i)path|auth]} + 2 < CURRENT )); then\n\t\tcompadd %s\n\tfi\n", afterRestriction)
+	fmt.Fprintf(&b, "\tif (( ${words[(i)apply]} + 1 < CURRENT || ${words[(i)reload|rollback]} < CURRENT )); then\n\t\tcompadd %s\n\t\treturn\n\tfi\n", lastWords)
+	fmt.Fprintf(&b, "\tif (( ${words[(i)replace|edit]} < CURRENT )) && [[ ${words[CURRENT]} == any* ]]; then\n\t\tcompadd %s\n\tfi\n", Anyway)
 	b.WriteString("\tif ! _penctl_at_command ${words[2,CURRENT-1]}; then\n\t\t_files\n\t\treturn\n\tfi\n")
 	b.WriteString("\t_describe command commands\n\tif (( CURRENT == 2 )); then\n\t\t_files\n\tfi\n}\n")
 	b.WriteString("_pen() {\n\tif [[ $service == penctl ]]; then\n\t\t_pen_commands\n\telse\n\t\t_pen_options\n\tfi\n}\n")
@@ -317,6 +327,8 @@ end
 	fmt.Fprintf(&b, "complete -c penctl -f -n '__fish_prev_arg_in state' -a %s\n", quote(strings.Join(state.ServerStates, " ")))
 	fmt.Fprintf(&b, "complete -c penctl -n '__fish_seen_subcommand_from path' -a %s\n", quote(strings.Join(state.RestrictionKeywords, " ")))
 	fmt.Fprintf(&b, "complete -c penctl -n '__fish_seen_subcommand_from path auth' -a %s\n", quote(afterRestriction))
+	fmt.Fprintf(&b, "complete -c penctl -n '__fish_seen_subcommand_from apply reload rollback; and not __fish_prev_arg_in apply' -a %s\n", quote(lastWords))
+	fmt.Fprintf(&b, "complete -c penctl -n '__fish_seen_subcommand_from replace edit' -a %s\n", Anyway)
 	for _, word := range []string{"if", "unless"} {
 		fmt.Fprintf(&b, "complete -c penctl -f -n '__fish_prev_arg_in %s' -a %s\n", word, quote(strings.Join(controlValues()[word], " ")))
 	}
