@@ -44,7 +44,8 @@ func (h prober) Dial(ctx context.Context, v *backend.Server, network, address st
 	settings := f.settings.Load()
 	asClient := network == "tcp" && settings.Protocol == state.TCP && address == v.String()
 	conn, err := h.connect(ctx, v, network, address, asClient, fullHandshake)
-	if unable := isResourceError(err) || isPortInUse(err) || errors.Is(err, context.Canceled); !unable && network == "tcp" {
+	unable := isResourceError(err) || isPortInUse(err) || errors.Is(err, context.Canceled)
+	if !unable && network == "tcp" && !h.isTry() {
 		f.backend.RecordCheckConnect(v, asClient, err)
 	}
 	switch {
@@ -111,7 +112,8 @@ func endsOf(conn net.Conn) proxyproto.Addrs {
 // as on a Unix socket, sends the PROXY header that the server expects.
 func (h prober) Probe(ctx context.Context, v *backend.Server, address string) error {
 	p, f := h.proxy, h.frontend
-	if p.frontend(f.name) != f || !p.engine.reserveFiles(1) {
+	isRemoved := !h.isTry() && p.frontend(f.name) != f
+	if isRemoved || !p.engine.reserveFiles(1) {
 		return unableToCheck(syscall.EMFILE)
 	}
 	defer p.engine.releaseFiles(1)

@@ -48,10 +48,10 @@ func uniqueAddrs(addrs []netip.Addr) (all []netip.Addr) {
 // isVirtual reports whether a is a virtual address, which may currently be on another node.
 func (o *Options) isVirtual(a netip.Addr) bool { return slices.Contains(o.Virtual, a.Unmap()) }
 
-// listenIPs returns the IP addresses on which a service listens: the configured one or, for a bare
+// ListenIPs returns the IP addresses on which a service listens: the configured one or, for a bare
 // port, each virtual address if there are any. An IPv6 link-local virtual address is left out, since
 // it cannot be bound without an interface.
-func listenIPs(sv *state.Service, virtual []netip.Addr) []netip.Addr {
+func ListenIPs(sv *state.Service, virtual []netip.Addr) []netip.Addr {
 	if len(virtual) == 0 || !sv.Listen.Bare() {
 		return []netip.Addr{sv.Listen.Addr.Addr()}
 	}
@@ -65,7 +65,7 @@ func FurtherSockets(view *state.View, virtual []netip.Addr, loops int) (n int) {
 		if !sv.HasSeveralPorts() {
 			continue
 		}
-		sockets := sv.FurtherPorts.Len() * len(listenIPs(sv, virtual))
+		sockets := sv.FurtherPorts.Len() * len(ListenIPs(sv, virtual))
 		if sv.Protocol == state.UDP {
 			sockets *= loops
 		}
@@ -82,7 +82,7 @@ func (p *Proxy) listenAddrsOf(sv *state.Service) (all []listenAddr) {
 	case path != "":
 		return []listenAddr{{path: path, udp: sv.Protocol == state.UDP}}
 	}
-	ips := listenIPs(sv, p.opts.Virtual)
+	ips := ListenIPs(sv, p.opts.Virtual)
 	for port := range sv.ListenPorts() {
 		for _, ip := range ips {
 			at := listenAddr{addr: netip.AddrPortFrom(ip, port), udp: sv.Protocol == state.UDP}

@@ -48,3 +48,16 @@ func (m *Monitor[K]) Try(ctx context.Context, key K, check *Check, s *Server) er
 	}
 	return err
 }
+
+// Once runs the check of a plan once, outside any schedule, with the plan's timeout and within the limit on
+// programs.
+func (p *Plan) Once(ctx context.Context) error {
+	done, err := p.Check.acquireProgramSlot(ctx, p.Timeout)
+	if err != nil {
+		return err
+	}
+	defer done()
+	ctx, cancel := context.WithTimeout(ctx, p.Timeout)
+	defer cancel()
+	return p.Check.Run(ctx, p.Server)
+}

@@ -67,22 +67,6 @@ func leafOf(contents []byte) *x509.Certificate {
 	return leaf
 }
 
-// hostNames returns the sorted names and addresses that a certificate is for. The common name counts
-// only if there are no others.
-func hostNames(c *x509.Certificate) (names []string) {
-	for _, name := range c.DNSNames {
-		names = append(names, strings.ToLower(name))
-	}
-	for _, ip := range c.IPAddresses {
-		names = append(names, ip.String())
-	}
-	if names == nil && c.Subject.CommonName != "" {
-		return []string{strings.ToLower(c.Subject.CommonName)}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
 // wildcardOf returns the wildcard that covers a name.
 func wildcardOf(name string) string {
 	_, domain, _ := strings.Cut(name, ".")

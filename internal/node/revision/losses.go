@@ -157,7 +157,7 @@ func coverageOf(s *state.Service, v *state.View) map[string]coverage {
 		if proxy.HasChain(s.Files, file) {
 			c = withChain
 		}
-		for _, name := range hostNames(leaf) {
+		for _, name := range proxy.HostNames(leaf) {
 			if all[name] != leafOnly {
 				all[name] = c
 			}

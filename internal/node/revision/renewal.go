@@ -77,8 +77,8 @@ func (d *Draft) placeLineage(pairs []pair, dir string) error {
 			d.source.supplied[p.file] = slices.Concat(chain, key)
 		}
 	}
-	names := hostNames(offered.leaf)
-	similar := slices.IndexFunc(pairs, func(p pair) bool { return shareAName(hostNames(p.leaf), names) })
+	names := proxy.HostNames(offered.leaf)
+	similar := slices.IndexFunc(pairs, func(p pair) bool { return shareAName(proxy.HostNames(p.leaf), names) })
 	switch {
 	case len(d.source.supplied) > 0:
 	case similar >= 0:
@@ -105,16 +105,16 @@ func renewedBy(offered pair, pairs []pair) (renewed []pair) {
 
 // identity describes what a renewal keeps. A CA changes its intermediates, but not their organization.
 func (p pair) identity() string {
-	return fmt.Sprintf("%s (%v key, issued by %q)", textfmt.And(hostNames(p.leaf)), p.leaf.PublicKeyAlgorithm, strings.Join(p.leaf.Issuer.Organization, ", "))
+	return fmt.Sprintf("%s (%v key, issued by %q)", textfmt.And(proxy.HostNames(p.leaf)), p.leaf.PublicKeyAlgorithm, strings.Join(p.leaf.Issuer.Organization, ", "))
 }
 
 // checkSameSites refuses a server certificate that shares no name with the one that it replaces.
 func (d *Draft) checkSameSites(pairs []pair) error {
 	for _, p := range pairs {
-		leaf, old := leafOf(d.source.supplied[p.file]), hostNames(p.leaf)
-		if leaf != nil && len(old) > 0 && !shareAName(old, hostNames(leaf)) {
+		leaf, old := leafOf(d.source.supplied[p.file]), proxy.HostNames(p.leaf)
+		if leaf != nil && len(old) > 0 && !shareAName(old, proxy.HostNames(leaf)) {
 			return fmt.Errorf("%s is for %s, but the new certificate is for %s: nothing was changed; to change the names on purpose, use penctl apply",
-				p.file, textfmt.And(old), cmp.Or(textfmt.And(hostNames(leaf)), "no host"))
+				p.file, textfmt.And(old), cmp.Or(textfmt.And(proxy.HostNames(leaf)), "no host"))
 		}
 	}
 	return nil
