@@ -419,7 +419,7 @@ func (p *peerConns) serve(ctx context.Context, s transport.Stream) {
 			p.onForwarded(ctx, s, m, body)
 			return
 		case m.Query != nil && p.onQuery != nil:
-			p.onQuery(ctx, s, query{m.Query.What + string(body)})
+			p.onQuery(ctx, s, query{What: m.Query.What + string(body), Time: m.Query.Time})
 			return
 		default:
 			return

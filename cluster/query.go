@@ -11,7 +11,8 @@ import (
 
 // query is a request from one daemon to another. Its content is opaque to this package.
 type query struct {
-	What string `json:"what"`
+	What string        `json:"what"`
+	Time time.Duration `json:"time_ns,omitempty"` // how long the answer may take, if longer than queryTime
 }
 
 // queryReply is the header of the reply; the result is in the message's body.
@@ -19,7 +20,10 @@ type queryReply struct {
 	Err string `json:"err,omitempty"`
 }
 
-const queryTime = 3 * time.Second // the time limit of Query
+const (
+	queryTime    = 3 * time.Second  // the time limit of Query
+	maxQueryTime = 30 * time.Second // the most that a node grants to QueryWithin
+)
 
 // Query sends a request to a node, given by name, id or address, whose Config.AnswerQuery answers
 // it. It times out after three seconds. After an error it is unknown whether the node acted on it.
@@ -30,7 +34,12 @@ func (n *Node) Query(ctx context.Context, node, what string) ([]byte, error) {
 // QueryWith is Query with data of up to state.MaxCommand bytes. The node's Config.AnswerQuery gets one
 // string: the argument what, followed by the data.
 func (n *Node) QueryWith(ctx context.Context, node, what string, data []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, queryTime)
+	return n.QueryWithin(ctx, queryTime, node, what, data)
+}
+
+// QueryWithin is QueryWith with another time limit, which also applies to the context of the answer.
+func (n *Node) QueryWithin(ctx context.Context, limit time.Duration, node, what string, data []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	m, err := n.Status().Find(node)
 	switch {
@@ -39,7 +48,11 @@ func (n *Node) QueryWith(ctx context.Context, node, what string, data []byte) ([
 	case m.Self:
 		return n.answerQuery(ctx, what+string(data))
 	}
-	b, err := sendQuery(ctx, n.streams, m, what, data)
+	q := query{What: what}
+	if limit > queryTime {
+		q.Time = limit
+	}
+	b, err := sendQuery(ctx, n.streams, m, q, data)
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", m.label(), err)
 	}
@@ -53,7 +66,7 @@ func (n *Node) answerQuery(ctx context.Context, what string) ([]byte, error) {
 	return n.cfg.AnswerQuery(ctx, what)
 }
 
-func sendQuery(ctx context.Context, streams transport.Streams, m MemberStatus, what string, data []byte) ([]byte, error) {
+func sendQuery(ctx context.Context, streams transport.Streams, m MemberStatus, q query, data []byte) ([]byte, error) {
 	s, err := streams.Dial(ctx, m.Addr, transport.PurposePeer)
 	if err != nil {
 		return nil, err
@@ -64,7 +77,7 @@ func sendQuery(ctx context.Context, streams transport.Streams, m MemberStatus, w
 	}
 	stop := context.AfterFunc(ctx, func() { s.Close() })
 	defer stop()
-	if err := sendMessage(s, message{Query: &query{what}}, data); err != nil {
+	if err := sendMessage(s, message{Query: &q}, data); err != nil {
 		return nil, err
 	}
 	r, b, err := receiveMessage(s, maxBodyBytes)
@@ -83,7 +96,7 @@ func sendQuery(ctx context.Context, streams transport.Streams, m MemberStatus, w
 
 // serveQuery answers a question of another node.
 func (n *Node) serveQuery(ctx context.Context, s transport.Stream, q query) {
-	ctx, cancel := context.WithTimeout(ctx, queryTime)
+	ctx, cancel := context.WithTimeout(ctx, min(max(q.Time, queryTime), maxQueryTime))
 	defer cancel()
 	b, err := n.answerQuery(ctx, q.What)
 	var a queryReply
