@@ -37,7 +37,7 @@ func (p *Proxy) DirectServers(c *direct.Service) bool {
 
 // serverAddr returns a server's IP address. It returns the zero Addr if s is nil or has no address.
 func serverAddr(s *state.Server) netip.Addr {
-	if s == nil || s.IP.IsUnspecified() {
+	if s == nil || !s.HasIP() || s.IP.IsUnspecified() {
 		return netip.Addr{}
 	}
 	return s.IP

@@ -106,7 +106,7 @@ func serversForSurvival(sv *state.Service) []netip.Addr {
 
 func serverAddrs(sv *state.Service) (all []netip.Addr) {
 	add := func(server *state.Server) {
-		if server != nil && server.IP.IsValid() {
+		if server != nil && server.HasIP() {
 			all = append(all, server.IP)
 		}
 	}

@@ -68,6 +68,9 @@ func (o Visits) String() string {
 }
 
 func (u UpdateServerIP) String() string {
+	if u.To == Withdrawn {
+		return fmt.Sprintf("%sserver %s %s has no address", servicePrefix(u.Service), slotText(u.Index), u.Was)
+	}
 	return fmt.Sprintf("%sserver %s %s is at %v", servicePrefix(u.Service), slotText(u.Index), u.Was, u.To)
 }
 

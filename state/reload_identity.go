@@ -73,7 +73,7 @@ func hostKey(v *Server) string {
 }
 
 func ipKey(v *Server) string {
-	if !v.IP.IsValid() || v.IP.IsUnspecified() {
+	if !v.HasIP() || v.IP.IsUnspecified() {
 		return ""
 	}
 	return fmt.Sprint(v.IP, " ", v.Port)

@@ -127,9 +127,9 @@ func (c *checks) isVIP(ip netip.Addr) bool {
 }
 
 // isOwnListener reports whether the server is the listener l, on this node or on a peer with the
-// same configuration.
-func (c *checks) isOwnListener(server *state.Server, l state.Listen) bool {
-	if slices.ContainsFunc(c.boundAddrs(l), func(l state.Listen) bool { return serverIsListener(server, l) }) {
+// same configuration. here may be nil.
+func (c *checks) isOwnListener(server *state.Server, l state.Listen, here *Machine) bool {
+	if slices.ContainsFunc(c.boundAddrs(l), func(l state.Listen) bool { return serverIsListener(server, l, here) }) {
 		return true
 	}
 	ip, everywhere := server.IP, l.Addr.Addr()

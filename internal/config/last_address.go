@@ -16,7 +16,7 @@ type UnresolvedName struct {
 	// Kept says that Planner.InForce accepts the name.
 	Kept bool
 	// Last is, for a kept name, the address of a server that has the name now. It is the zero address
-	// if the name has never resolved.
+	// if the name has never resolved, and may be state.Withdrawn.
 	Last netip.Addr
 
 	refreshed bool // it is the name of a server in a service with `resolve`
@@ -47,13 +47,12 @@ func pinnedServices(e *environment, statements []Statement) map[string]bool {
 // unresolvedNames returns the names in a statement that have no address. refreshed says whether the
 // statement's service has `resolve`, and inForce is Planner.InForce.
 func (s *Statement) unresolvedNames(e *environment, refreshed bool, inForce *state.View) (all []UnresolvedName) {
-	isServer := s.spec != nil || s.Keyword.Name == "server"
 	for _, host := range s.hosts() {
 		_, err := e.resolve(e.ctx, host)
 		if err == nil {
 			continue
 		}
-		n := UnresolvedName{Pos: s.Pos, Service: s.Service, Name: host, Err: err, refreshed: refreshed && isServer}
+		n := UnresolvedName{Pos: s.Pos, Service: s.Service, Name: host, Err: err, refreshed: refreshed && s.isServer()}
 		if n.refreshed && inForce != nil {
 			n.Last, n.Kept = lastAddress(serviceOr(inForce, s.Service), host)
 		}
@@ -65,14 +64,8 @@ func (s *Statement) unresolvedNames(e *environment, refreshed bool, inForce *sta
 // lastAddress reports whether a configured server of s has this host name, and returns the first
 // address that such a server has.
 func lastAddress(s *state.Service, host string) (last netip.Addr, found bool) {
-	servers := []*state.Server{s.Emergency, s.Abuse}
-	for i := range s.Servers {
-		if !s.Discovered(i) {
-			servers = append(servers, &s.Servers[i])
-		}
-	}
-	for _, v := range servers {
-		if v == nil || v.Host != host {
+	for _, v := range namedServers(s) {
+		if v.Host != host {
 			continue
 		}
 		if v.IP.IsValid() {

@@ -63,6 +63,9 @@ type Local struct {
 	// Tracking is what this node must pass to hold the virtual addresses.
 	Tracking Tracking
 
+	// Machine is what a lookup must know of this machine; nil: nothing is known.
+	Machine *Machine
+
 	Membership
 }
 

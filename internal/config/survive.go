@@ -71,7 +71,7 @@ func CheckSurviveSources(s *state.Service, l *Local, towards func(virtual []neti
 		switch v := &s.Servers[i]; {
 		case v.Path():
 			lacking = append(lacking, v.Host)
-		case v.IP.IsValid() && !s.Source.IsValid() && !towards(l.Virtual(), v.IP).IsValid():
+		case v.HasIP() && !s.Source.IsValid() && !towards(l.Virtual(), v.IP).IsValid():
 			lacking = append(lacking, v.IP.String())
 		}
 	}

@@ -7,25 +7,50 @@ import (
 
 	"pen/internal/base/notice"
 	"pen/internal/config"
+	"pen/internal/health"
 	"pen/internal/node/dns"
+	"pen/proxy"
 	"pen/state"
 )
 
 // newDNSRefresher creates the refresher that looks up server names and proposes their new
 // addresses.
 func (d *daemon) newDNSRefresher(leads func() bool) *dns.Refresher {
-	return dns.NewRefresher(d.state, leads, d.proposeFromDNS, d.log)
+	return dns.NewRefresher(d.state, dnsNode{d}, leads, d.proposeFromDNS, d.log)
 }
 
 // newDiscoverer creates the discoverer that fills the slots of `discover`.
 func (d *daemon) newDiscoverer(leads func() bool) *dns.Discoverer {
 	return dns.NewDiscoverer(
 		d.state,
+		dnsNode{d},
 		leads,
 		func() state.Time { return d.clock.At(time.Now()) },
 		d.proposeFromDNS,
 		d.log,
 	)
+}
+
+// dnsNode implements dns.Node.
+type dnsNode struct{ daemon *daemon }
+
+func (n dnsNode) Local() *config.Local { return n.daemon.local.Load() }
+
+func (n dnsNode) Failed(s *state.Service) map[int]bool {
+	failed := map[int]bool{}
+	for slot, server := range n.daemon.proxy.Servers(s.Name) {
+		failed[slot] = mayBeRemoved(&server)
+	}
+	emergency, abuse := n.daemon.proxy.SpecialServers(s.Name)
+	failed[state.Emergency] = mayBeRemoved(&emergency)
+	failed[state.Abuse] = mayBeRemoved(&abuse)
+	return failed
+}
+
+// mayBeRemoved reports whether a server has failed as one does that no longer exists. A replica is known
+// to answer.
+func mayBeRemoved(s *proxy.ServerStats) bool {
+	return (s.Down.Since != 0 && !health.WrongRole(s.Down.Reason)) || s.FailedAt != 0
 }
 
 // proposeFromDNS proposes what follows from a lookup.
@@ -51,7 +76,7 @@ func (d *daemon) logUnresolved(all []config.UnresolvedName) {
 func keepLastAddresses(ctx context.Context, plan *config.Plan, now *state.View) (err error) {
 	for _, n := range plan.Unresolved {
 		switch {
-		case n.Last.IsValid():
+		case n.Last.IsValid() && n.Last != state.Withdrawn:
 			notice.Warn(ctx, "%v: %s keeps its last address: %v", n.Pos, n.Name, n.Err)
 		case n.Kept:
 			notice.Warn(ctx, "%v: %s still has no address: %v", n.Pos, n.Name, n.Err)

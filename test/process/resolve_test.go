@@ -68,7 +68,7 @@ func TestNamesOfServersAreLookedUpAgain(t *testing.T) {
 	names := rig.NewNameServer(t, conn)
 	a, b := d.block.Host(11), d.block.Host(12)
 	rig.NewBackend(t, "a", net.JoinHostPort(a, "9001"))
-	rig.NewBackend(t, "b", net.JoinHostPort(b, "9001"))
+	second := rig.NewBackend(t, "b", net.JoinHostPort(b, "9001"))
 	names.Say(a)
 	conf := rig.WriteFile(t, d.dir, "conf", "blacklist 0\nserver 0 address www.example.test port 9001\nresolve 1\n")
 	resolver := rig.WriteFile(t, d.dir, "resolv.conf", "nameserver "+d.block.Host(9)+"\noptions timeout:1 attempts:1\n")
@@ -106,9 +106,24 @@ func TestNamesOfServersAreLookedUpAgain(t *testing.T) {
 	if strings.Contains(counters, "names_failed 0\n") {
 		t.Errorf("no look-up has failed:\n%s", counters)
 	}
-	const stale = "does not resolve; an address that it had stays"
+	const stale = "does not resolve; a working server keeps its address"
 	if log := d.logs(stale, "server has another address"); strings.Count(log, stale) != 1 {
 		t.Errorf("log:\n%s", log)
+	}
+
+	// The server ends too, and another program gets its address.
+	second.Stop()
+	d.wantReply("health tcp", "")
+	poll.Until(t, rig.Patience, func() bool { return strings.Contains(d.ask("servers"), "why unresolved") }, func() string {
+		return fmt.Sprintf("the server has kept its address: %s", d.ask("servers"))
+	})
+	second.Start()
+	round(t, names)
+	contains(t, "the next owner", d.ask("servers"), "why unresolved")
+	names.Say(a)
+	poll.Until(t, rig.Patience, func() bool { return strings.Contains(d.ask("servers"), "state up") }, "the server does not return")
+	if got := d.fetch(1); got != "a" {
+		t.Errorf("with the name back: got %q, want a", got)
 	}
 	d.wantReply("no resolve", "")
 	d.wantReply("resolve", "off\n")

@@ -224,7 +224,7 @@ func serverText(s *state.Service, i int) (text string) {
 	if server.Name != "" {
 		text = " name " + server.Name
 	}
-	if server.Path() || server.IP.IsValid() {
+	if server.Path() || server.HasIP() {
 		text += " addr " + oneWord(address(server)) + " port " + strconv.Itoa(port(server))
 	}
 	return text

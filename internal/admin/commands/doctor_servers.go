@@ -46,7 +46,7 @@ func suspects(services []facts.Service, view *state.View) (all []*suspect) {
 			fails := isBroken(v) || (v.Condition.GetsClients() && v.Requests != nil && v.Requests.ErrorShare+v.Requests.ClientErrorShare > 0.5)
 			if set := s.Server(s.Numbers.Slot(v.Number)); fails &&
 				set != nil &&
-				set.IP.IsValid() &&
+				set.HasIP() &&
 				(getsHTTP || config.IsHostName(set.Address)) {
 				all = append(all, &suspect{Server: v, service: s, settings: set, getsHTTP: getsHTTP})
 			}

@@ -17,7 +17,7 @@ func discoveryProblems(troubles []dns.Trouble) (all []facts.Problem) {
 			}
 			all = append(all, facts.Problem{
 				Kind: facts.DiscoveryFailed, Service: t.Service, Text: fmt.Sprintf("discover %s fails: %v", t.Name, t.Err),
-				Why: "the servers that were found stay, but changes in DNS are not followed", Fix: fix,
+				Why: "the servers that work stay, but new ones may be missing", Fix: fix,
 			})
 		}
 		if t.Unplaced > 0 {

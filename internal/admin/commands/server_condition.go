@@ -20,7 +20,7 @@ import (
 func (l *serverLines) conditionOf(i int) facts.Condition {
 	s, f := &l.Servers[i], l.of(i)
 	if (!s.Usable() && !config.Direct(l.Service)) ||
-		(!s.Path() && (!s.IP.IsValid() || s.IP.IsUnspecified())) {
+		(!s.Path() && (!s.HasIP() || s.IP.IsUnspecified())) {
 		return unusedCondition(s)
 	}
 	if s.State != state.Ready {
@@ -70,10 +70,10 @@ func (l *serverLines) secondsSince(t state.Time) int64 { return int64(max(l.now-
 func unusedCondition(s *state.Server) facts.Condition {
 	c := facts.Condition{State: "unused", Why: "no address"}
 	switch {
-	case s.Host != "" && !s.Path() && !s.IP.IsValid():
+	case s.Host != "" && !s.Path() && !s.HasIP():
 		c.Why = "unresolved"
 		c.Host = s.Host
-	case s.IP.IsValid() && !s.IP.IsUnspecified():
+	case s.HasIP() && !s.IP.IsUnspecified():
 		c.Why = "no port"
 	}
 	return c

@@ -66,7 +66,7 @@ func assignAddrs(group []Server, addrs []netip.Addr) []netip.Addr {
 			continue
 		}
 		order := slices.SortedFunc(slices.Values(addrs), func(a, b netip.Addr) int {
-			if mine := sl.IP.Is4(); a.Is4() != b.Is4() && sl.IP.IsValid() {
+			if mine := sl.IP.Is4(); a.Is4() != b.Is4() && sl.HasIP() {
 				if a.Is4() == mine {
 					return -1
 				}

@@ -30,6 +30,7 @@ type Discoverer struct {
 	log     *slog.Logger
 	records records
 	views   views
+	node    Node
 	leads   func() bool
 	now     func() state.Time
 	propose func(context.Context, []state.Op) error
@@ -59,6 +60,7 @@ type Trouble struct {
 // node is the leader, and now gives the time of the state.
 func NewDiscoverer(
 	v views,
+	node Node,
 	leads func() bool,
 	now func() state.Time,
 	propose func(context.Context, []state.Op) error,
@@ -68,6 +70,7 @@ func NewDiscoverer(
 		log:      log,
 		records:  recordsOf(net.DefaultResolver),
 		views:    v,
+		node:     node,
 		leads:    leads,
 		now:      now,
 		propose:  propose,
@@ -184,25 +187,25 @@ func (d *Discoverer) round(ctx context.Context, a assignment, past *history) Tro
 		return Trouble{}
 	}
 	d.Lookups.Add(1)
-	found, err := d.records.lookup(ctx, s, a.Discovery, &past.nextHost)
+	hosts, err := d.records.lookup(ctx, s, a.Discovery, &past.nextHost)
 	if err != nil {
 		d.Failures.Add(1)
 		return Trouble{Err: err}
 	}
-	if s = d.views.View().Service(a.service); s == nil || ctx.Err() != nil { // the lookup may have taken long
+	v := d.views.View() // the lookup may have taken long
+	if s = v.Service(a.service); s == nil || ctx.Err() != nil {
 		return Trouble{}
 	}
+	found := answerOf(hosts, d.node, v, s, a.Discovery)
 	plan := planSlots(s, a.Discovery, found, past.misses, d.now())
 	if err := d.commit(ctx, s, plan.changes); err != nil {
 		return Trouble{Err: fmt.Errorf("commit the servers: %w", err)}
 	}
 	past.misses = plan.misses
-	trouble := Trouble{Unplaced: plan.unplaced}
-	if len(found.failed) > 0 {
+	if found.err != nil {
 		d.Failures.Add(1)
-		trouble.Err = found.failed[slices.Min(slices.Collect(maps.Keys(found.failed)))]
 	}
-	return trouble
+	return Trouble{Err: found.err, Unplaced: plan.unplaced}
 }
 
 // commit proposes the changes of the slots of s as one command, and logs them.
@@ -249,7 +252,7 @@ func (d *Discoverer) setTrouble(a assignment, t Trouble) {
 func (d *Discoverer) logTrouble(a assignment, t Trouble) {
 	switch {
 	case t.Err != nil:
-		d.log.Warn("servers cannot be discovered; those that were found stay", "service", a.service, "name", a.Name, "err", t.Err)
+		d.log.Warn("servers cannot be discovered; those that work stay", "service", a.service, "name", a.Name, "err", t.Err)
 	case t.Unplaced > 0:
 		d.log.Warn("DNS lists more servers than there are slots", "service", a.service, "name", a.Name, "unused", t.Unplaced)
 	default:

@@ -3,12 +3,12 @@ package dns
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -49,14 +49,25 @@ func recordsOf(r *net.Resolver) records {
 	}
 }
 
-// lookup returns the targets that DNS lists for d, a discovery of s. An answer without any is an
-// error. It begins with the host at index *next, and moves that on if the time is too short for all.
-func (r records) lookup(ctx context.Context, s *state.Service, d state.Discovery, next *int) (answer, error) {
+// A listedHost is a record of a discovery, with the result of looking up its host.
+type listedHost struct {
+	*net.SRV
+	inUse, addrs []netip.Addr
+	err          error
+}
+
+// lookup returns the hosts that DNS lists for d, a discovery of s. It begins with the host at index *next, and
+// moves that on if the time is too short for all. If d has no SRV records, its name is the only host, and has
+// that error.
+func (r records) lookup(ctx context.Context, s *state.Service, d state.Discovery, next *int) ([]listedHost, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	hosts, err := r.hostsOf(ctx, d)
+	if isAbsent(err) {
+		return []listedHost{{SRV: &net.SRV{Target: d.Name}, err: err}}, nil
+	}
 	if err != nil {
-		return answer{}, err
+		return nil, err
 	}
 	inUse := map[string][]netip.Addr{}
 	for slot, t := range s.Targets {
@@ -64,34 +75,58 @@ func (r records) lookup(ctx context.Context, s *state.Service, d state.Discovery
 			inUse[t.Host] = append(inUse[t.Host], t.IP)
 		}
 	}
-	addrs, errs := make([][]netip.Addr, len(hosts)), make([]error, len(hosts))
+	all := make([]listedHost, len(hosts))
 	var lookups errgroup.Group
 	var inTime atomic.Int64
 	lookups.SetLimit(maxTargetLookups)
 	for n := range hosts {
 		i := (*next + n) % len(hosts)
 		lookups.Go(func() error {
-			addrs[i], errs[i] = r.host(ctx, hosts[i].Target, d.Family, inUse[hostOf(hosts[i])])
+			h := listedHost{SRV: hosts[i], inUse: inUse[hostOf(hosts[i])]}
+			h.addrs, h.err = r.host(ctx, h.Target, d.Family, h.inUse)
+			all[i] = h
 			if ctx.Err() == nil {
 				inTime.Add(1)
 			}
 			return nil
 		})
 	}
-	_ = lookups.Wait() // see errs
+	_ = lookups.Wait() // each host has its error
 	if ctx.Err() != nil && len(hosts) > 0 {
 		*next = (*next + max(int(inTime.Load()), maxTargetLookups)) % len(hosts)
 	}
+	return all, nil
+}
 
-	a := answer{targets: map[netip.AddrPort]state.Target{}, failed: map[string]error{}}
-	for i, h := range hosts {
-		if failure, ok := errors.AsType[*net.DNSError](errs[i]); errs[i] != nil && (!ok || !failure.IsNotFound) {
-			a.failed[hostOf(h)] = errs[i]
+// answerOf returns what the hosts of d, a discovery of s, mean on a node with the settings v.
+func answerOf(hosts []listedHost, node Node, v *state.View, s *state.Service, d state.Discovery) answer {
+	local := node.Local()
+	rules := config.NewAddressRules(local, v)
+	a := answer{
+		targets:   map[netip.AddrPort]state.Target{},
+		failed:    map[string]bool{},
+		hasFailed: sync.OnceValue(func() map[int]bool { return node.Failed(s) }),
+		isRefused: func(t state.Target) bool { return rules.Refusal(s, endpoint(t)) != nil },
+	}
+	var absence error
+	for _, h := range hosts {
+		found := slices.DeleteFunc(serverAddrs(local.ForAllNodes(h.Target, h.addrs, h.inUse)), func(ip netip.Addr) bool {
+			return (d.Family == state.IPv4 && ip.Is6()) || (d.Family == state.IPv6 && ip.Is4())
+		})
+		usable, leftOut := rules.Filter(s, h.Port, found)
+		switch {
+		case isAbsent(h.err):
+			absence = cmp.Or(absence, h.err)
+		case h.err != nil:
+			a.failed[hostOf(h.SRV)] = true
+			a.err = cmp.Or(a.err, h.err)
+		case leftOut != nil:
+			a.err = cmp.Or(a.err, fmt.Errorf("lookup %s: %w", hostOf(h.SRV), leftOut))
 		}
-		for _, ip := range serverAddrs(addrs[i]) {
+		for _, ip := range usable {
 			// In SRV, weight 0 is a small share or no preference. In pen it is no share.
 			t := state.Target{
-				Host: hostOf(h), IP: ip,
+				Host: hostOf(h.SRV), IP: ip,
 				Port:   h.Port,
 				Weight: max(int(h.Weight), 1),
 				Prio:   int(h.Priority),
@@ -102,9 +137,9 @@ func (r records) lookup(ctx context.Context, s *state.Service, d state.Discovery
 		}
 	}
 	if len(a.targets) == 0 {
-		return answer{}, cmp.Or(cmp.Or(errs...), fmt.Errorf("lookup %s: no address that a server can have", d.Name))
+		a.err = cmp.Or(a.err, absence, errNoAddress(d.Name))
 	}
-	return a, nil
+	return a
 }
 
 // hostsOf returns the usable SRV records of d, sorted so that the order of the DNS answer does not

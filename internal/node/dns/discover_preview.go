@@ -1,6 +1,7 @@
 package dns
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -27,11 +28,12 @@ func (d *Discoverer) Preview(ctx context.Context, before, after *state.View) (op
 				continue
 			}
 			lookups.Go(func() {
-				found, err := d.records.lookup(ctx, s, line, new(int))
+				hosts, err := d.records.lookup(ctx, s, line, new(int))
+				found := answerOf(hosts, d.node, after, s, line)
 				mu.Lock()
 				defer mu.Unlock()
-				if err != nil {
-					failed[s.Name] = err
+				if len(found.targets) == 0 {
+					failed[s.Name] = cmp.Or(err, found.err)
 					return
 				}
 				for _, t := range planSlots(s, line, found, nil, d.now()).changes {

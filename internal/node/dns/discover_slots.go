@@ -12,7 +12,8 @@ import (
 
 // missesToLeave is the number of consecutive DNS answers that must lack a target before it loses its
 // server slot. Some name servers list only a part of the targets in each answer; discover_keep is for
-// name servers that list a small part.
+// name servers that list a small part. A target that has failed leaves at the first miss, since its
+// address may soon have another owner.
 const missesToLeave = 3
 
 // miss is how often in a row, and since when, a target has not been listed.
@@ -25,7 +26,11 @@ type miss struct {
 type answer struct {
 	targets map[netip.AddrPort]state.Target // with address, port, weight and priority
 	// failed are the hosts of SRV records whose own lookup has failed. Their targets stay.
-	failed map[string]error
+	failed map[string]bool
+	err    error // why targets may be missing, or nil
+
+	hasFailed func() map[int]bool     // see Node.Failed
+	isRefused func(state.Target) bool // see config.AddressRules
 }
 
 func endpoint(t state.Target) netip.AddrPort { return netip.AddrPortFrom(t.IP, t.Port) }
@@ -37,8 +42,7 @@ type slotPlan struct {
 	unplaced int                     // targets for which there is no slot
 }
 
-// planSlots assigns the targets of an answer, which is not empty, to the slots of d. misses is from
-// the previous plan.
+// planSlots assigns the targets of an answer to the slots of d. misses is from the previous plan.
 func planSlots(s *state.Service, d state.Discovery, a answer, misses map[netip.AddrPort]miss, now state.Time) slotPlan {
 	p := slotPlan{changes: map[int]state.Target{}, misses: map[netip.AddrPort]miss{}}
 	arrivals := maps.Clone(a.targets)
@@ -60,14 +64,16 @@ func planSlots(s *state.Service, d state.Discovery, a answer, misses map[netip.A
 			}
 		case !s.Discovered(slot):
 			vacant = append(vacant, t)
-		case a.failed[t.Host] != nil:
-		case missed.count < missesToLeave, now.Time().Sub(missed.since.Time()) < time.Duration(s.DiscoverKeep)*time.Second:
+		case a.isRefused(t):
+			vacant = append(vacant, p.remove(t, now))
+		case a.failed[t.Host]:
+		case len(a.targets) == 0 && !a.hasFailed()[slot]: // a mistake in DNS must not remove all servers
+		case missed.count < missesToLeave && !a.hasFailed()[slot],
+			now.Time().Sub(missed.since.Time()) < time.Duration(s.DiscoverKeep)*time.Second:
 			p.misses[endpoint(t)] = missed
 			missing = append(missing, t)
 		default:
-			t.Gone = true
-			p.put(t, t, now)
-			vacant = append(vacant, p.changes[slot])
+			vacant = append(vacant, p.remove(t, now))
 		}
 	}
 	slices.SortStableFunc(vacant, func(a, b state.Target) int { return cmp.Compare(a.Since, b.Since) })
@@ -83,6 +89,13 @@ func planSlots(s *state.Service, d state.Discovery, a answer, misses map[netip.A
 	}
 	p.unplaced = max(len(queue)-len(vacant), 0)
 	return p
+}
+
+// remove plans that t leaves its slot, and returns what then remains there.
+func (p *slotPlan) remove(t state.Target, now state.Time) state.Target {
+	t.Gone = true
+	p.put(t, t, now)
+	return p.changes[t.Slot]
 }
 
 // put plans to replace before with t. The change must not look older than what it replaces, which a

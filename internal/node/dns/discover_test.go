@@ -24,6 +24,7 @@ type registry struct {
 	t       *testing.T
 	machine *state.Machine
 	follows atomic.Bool // another node leads
+	here    fakeNode
 
 	mu    sync.Mutex
 	hosts map[string]string // addresses, or "!" for a failure
@@ -37,7 +38,7 @@ func inRegistry(t *testing.T, d state.Discovery, f func(*registry)) {
 		if err := propose(t.Context(), []state.Op{state.SetLevel{Level: 5}, state.SetDiscovery{Discovery: d}}); err != nil {
 			t.Fatal(err)
 		}
-		r.Discoverer = NewDiscoverer(r.machine, func() bool { return !r.follows.Load() }, func() state.Time { return state.At(time.Now()) }, propose, slog.New(slog.DiscardHandler))
+		r.Discoverer = NewDiscoverer(r.machine, &r.here, func() bool { return !r.follows.Load() }, func() state.Time { return state.At(time.Now()) }, propose, slog.New(slog.DiscardHandler))
 		r.records = records{srv: r.srv, host: r.host}
 		go r.Run(t.Context())
 		f(r)
@@ -191,8 +192,9 @@ func TestSlowLookupsReachEveryTargetInTurn(t *testing.T) {
 		}
 		found, next := map[netip.AddrPort]state.Target{}, 0
 		for range 3 {
-			a, _ := slow.lookup(t.Context(), &state.Service{}, state.Discovery{Name: "_x._tcp.app"}, &next)
-			maps.Copy(found, a.targets)
+			s, d := &state.Service{}, state.Discovery{Name: "_x._tcp.app"}
+			hosts, _ := slow.lookup(t.Context(), s, d, &next)
+			maps.Copy(found, answerOf(hosts, &fakeNode{}, state.New().View(), s, d).targets)
 		}
 		if len(found) != targets {
 			t.Errorf("got %d targets in three rounds, want %d", len(found), targets)

@@ -80,7 +80,7 @@ func StillListed(plan *config.Plan, now *state.View) (ops []state.Op) {
 		}
 		for _, sl := range Servers(s) {
 			at := Server{s.Numbers.Of(sl.index), sl.Server}.counterpart(have)
-			if at == nil || at.Host != sl.Host || at.IP == sl.IP || !plan.Lists(sl.Host, at.IP) {
+			if at == nil || at.Host != sl.Host || at.IP == sl.IP || !plan.Lists(s.Name, at.Address) {
 				continue
 			}
 			ops = append(ops, state.SetServer{

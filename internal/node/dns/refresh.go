@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -36,6 +37,7 @@ const (
 type Refresher struct {
 	log     *slog.Logger
 	lookup  func(ctx context.Context, host string, inUse []netip.Addr) ([]netip.Addr, error)
+	node    Node
 	leads   func() bool
 	view    func() *state.View
 	watch   func() <-chan struct{}
@@ -46,7 +48,7 @@ type Refresher struct {
 	unresolved map[string]bool
 
 	schedule map[uint32]refreshTime // by ID of the service
-	results  map[string]*nameResult // by host name, for recently queried names
+	results  map[string]*nameResult // by subject, see isNews
 
 	Lookups, Failures, Moves atomic.Uint64
 }
@@ -72,9 +74,9 @@ type views interface {
 
 // NewRefresher returns a Refresher that uses the system's resolver. leads reports whether this node
 // is the leader.
-func NewRefresher(v views, leads func() bool, propose func(context.Context, []state.Op) error, log *slog.Logger) *Refresher {
+func NewRefresher(v views, node Node, leads func() bool, propose func(context.Context, []state.Op) error, log *slog.Logger) *Refresher {
 	return &Refresher{
-		log: log, leads: leads, view: v.View, watch: v.Watch, propose: propose,
+		log: log, node: node, leads: leads, view: v.View, watch: v.Watch, propose: propose,
 		lookup: func(ctx context.Context, host string, inUse []netip.Addr) ([]netip.Addr, error) {
 			return config.LookupHost(ctx, net.DefaultResolver, host, inUse)
 		},
@@ -152,7 +154,7 @@ func (r *Refresher) intervalOf(s *state.Service) int {
 
 // isUnresolved reports whether the address of a slot is missing, or may be old.
 func (r *Refresher) isUnresolved(sl Server) bool {
-	return !sl.IP.IsValid() || r.unresolved[sl.Host]
+	return !sl.HasIP() || r.unresolved[sl.Host]
 }
 
 // refresh looks up the server names of a service and proposes the addresses that have changed. Without
@@ -162,24 +164,7 @@ func (r *Refresher) refresh(ctx context.Context, s *state.Service) {
 	if s.Resolve <= 0 {
 		slots = slices.DeleteFunc(slots, func(sl Server) bool { return !r.isUnresolved(sl) })
 	}
-	answers := r.lookupAll(ctx, slots)
-	defer func() {
-		for host := range answers {
-			delete(r.unresolved, host)
-		}
-	}()
-	var moves []state.Op
-	for _, group := range groupByName(slots) {
-		all := answers[group[0].Host]
-		if len(all) == 0 {
-			continue // the old address stays
-		}
-		for i, to := range assignAddrs(group, all) {
-			if sl := group[i]; to != sl.IP {
-				moves = append(moves, state.UpdateServerIP{Service: s.Name, Index: sl.index, Was: sl.Address, To: to})
-			}
-		}
-	}
+	moves := r.movesAfter(s, slots, r.lookupAll(ctx, slots))
 	if len(moves) == 0 {
 		return
 	}
@@ -194,13 +179,66 @@ func (r *Refresher) refresh(ctx context.Context, s *state.Service) {
 	r.Moves.Add(uint64(len(moves)))
 	for _, op := range moves {
 		m := op.(state.UpdateServerIP)
+		if m.To == state.Withdrawn {
+			r.log.Warn("a server loses its address, which its name no longer has", "service", s.Name, "server", s.Numbers.Of(m.Index),
+				"name", m.Was.Host, "was", m.Was.IP)
+			continue
+		}
 		r.log.Info("server has another address", "service", s.Name, "server", s.Numbers.Of(m.Index),
 			"name", m.Was.Host, "was", m.Was.IP, "is", m.To)
 	}
 }
 
-// lookupAll looks up the names of slots, each once. One that has no address, or no
-// answer, is not in the result.
+// movesAfter returns the operations that give the servers in slots the addresses in the answers.
+func (r *Refresher) movesAfter(s *state.Service, slots []Server, answers map[string][]netip.Addr) (moves []state.Op) {
+	rules := config.NewAddressRules(r.node.Local(), r.view())
+	failed := sync.OnceValue(func() map[int]bool { return r.node.Failed(s) })
+	move := func(sl Server, to netip.Addr) {
+		moves = append(moves, state.UpdateServerIP{Service: s.Name, Index: sl.index, Was: sl.Address, To: to})
+	}
+	for _, group := range groupByName(slots) {
+		found, isAnswered := answers[group[0].Host]
+		usable := r.usableFor(rules, s, group[0], found)
+		if len(usable) > 0 {
+			delete(r.unresolved, group[0].Host)
+			for i, to := range assignAddrs(group, usable) {
+				if to != group[i].IP {
+					move(group[i], to)
+				}
+			}
+			continue
+		}
+		for _, sl := range group {
+			if !sl.HasIP() || s.Resolve <= 0 {
+				continue
+			}
+			// The address of a failed server without a name is free, and its next owner is a stranger.
+			isFree := isAnswered && failed()[sl.index]
+			if isFree || rules.Refusal(s, netip.AddrPortFrom(sl.IP, sl.Port)) != nil {
+				move(sl, state.Withdrawn)
+			}
+		}
+	}
+	return moves
+}
+
+// usableFor returns those addresses of its name that a server can have, and logs when others are left out.
+func (r *Refresher) usableFor(rules *config.AddressRules, s *state.Service, sl Server, found []netip.Addr) []netip.Addr {
+	if len(found) == 0 {
+		return nil
+	}
+	usable, leftOut := rules.Filter(s, sl.Port, found)
+	if len(usable) == 0 {
+		r.Failures.Add(1)
+	}
+	if r.isNews(fmt.Sprint(s.Name, " ", sl.Host, " ", sl.Port), leftOut != nil, time.Now()) && leftOut != nil {
+		r.log.Warn("an address of a server's name is left out", "service", s.Name, "name", sl.Host, "err", leftOut)
+	}
+	return usable
+}
+
+// lookupAll looks up the names of slots, each once. A name that does not exist has no addresses in the result.
+// One about which the name servers have said nothing is not in the result.
 func (r *Refresher) lookupAll(ctx context.Context, slots []Server) map[string][]netip.Addr {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
@@ -217,7 +255,7 @@ func (r *Refresher) lookupAll(ctx context.Context, slots []Server) map[string][]
 			mu.Lock()
 			defer mu.Unlock()
 			asked[host] = err
-			if err == nil {
+			if err == nil || isAbsent(err) {
 				answers[host] = all
 			}
 		})
@@ -227,7 +265,7 @@ func (r *Refresher) lookupAll(ctx context.Context, slots []Server) map[string][]
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 			continue // this process ends
 		}
-		r.logResult(host, err, time.Now())
+		r.logResult(host, err)
 	}
 	return answers
 }
@@ -237,7 +275,7 @@ func addressesByName(slots []Server) map[string][]netip.Addr {
 	all := map[string][]netip.Addr{}
 	for _, sl := range slots {
 		addrs := all[sl.Host]
-		if sl.IP.IsValid() {
+		if sl.HasIP() {
 			addrs = append(addrs, sl.IP)
 		}
 		all[sl.Host] = addrs
@@ -245,7 +283,7 @@ func addressesByName(slots []Server) map[string][]netip.Addr {
 	return all
 }
 
-// lookupOne resolves one name, and keeps only addresses that a server can have.
+// lookupOne resolves one name.
 func (r *Refresher) lookupOne(ctx context.Context, host string, inUse []netip.Addr) ([]netip.Addr, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
@@ -255,45 +293,59 @@ func (r *Refresher) lookupOne(ctx context.Context, host string, inUse []netip.Ad
 		r.Failures.Add(1)
 		return nil, err
 	}
-	good := serverAddrs(all)
+	good := serverAddrs(r.node.Local().ForAllNodes(host, all, inUse))
 	if len(good) == 0 {
 		r.Failures.Add(1)
-		return nil, fmt.Errorf("lookup %s: no address that a server can have", host)
+		return nil, errNoAddress(host)
 	}
 	return good, nil
 }
 
-// serverAddrs returns the addresses that a server can have, each once.
+// serverAddrs returns the addresses that can be a machine's, each once.
 func serverAddrs(all []netip.Addr) (good []netip.Addr) {
 	for _, a := range all {
-		if a = a.Unmap(); a.IsValid() && !a.IsUnspecified() && !a.IsMulticast() && !slices.Contains(good, a) {
+		a = a.Unmap()
+		if a.IsValid() && !a.IsUnspecified() && !a.IsMulticast() && a != state.Withdrawn && !slices.Contains(good, a) {
 			good = append(good, a)
 		}
 	}
 	return good
 }
 
-// logResult logs when a name stops or resumes resolving, at most once per logInterval.
-func (r *Refresher) logResult(host string, err error, now time.Time) {
-	n := r.results[host]
+func errNoAddress(host string) error {
+	return &net.DNSError{Name: host, Err: "no address that a server can have", IsNotFound: true}
+}
+
+// isAbsent reports whether err is the name servers' answer that there is no such name or record.
+func isAbsent(err error) bool {
+	failure, ok := errors.AsType[*net.DNSError](err)
+	return ok && failure.IsNotFound
+}
+
+// logResult logs when a name stops or resumes resolving.
+func (r *Refresher) logResult(host string, err error) {
+	switch {
+	case !r.isNews(host, err != nil, time.Now()):
+	case err != nil:
+		r.log.Warn("a server's name does not resolve; a working server keeps its address", "name", host, "err", err)
+	default:
+		r.log.Info("a server's name resolves again", "name", host)
+	}
+}
+
+// isNews reports whether a subject has begun or ceased to fail, at most once per logInterval.
+func (r *Refresher) isNews(subject string, failed bool, now time.Time) bool {
+	n := r.results[subject]
 	if n == nil {
+		maps.DeleteFunc(r.results, func(_ string, old *nameResult) bool { return now.Sub(old.seen) > 24*time.Hour })
 		n = &nameResult{}
-		r.results[host] = n
-		for other, old := range r.results {
-			if now.Sub(old.seen) > 24*time.Hour && other != host {
-				delete(r.results, other)
-			}
-		}
+		r.results[subject] = n
 	}
 	n.seen = now
-	if (err != nil) == n.failed || (!n.loggedAt.IsZero() && now.Sub(n.loggedAt) < logInterval) {
-		return
+	if failed == n.failed || (!n.loggedAt.IsZero() && now.Sub(n.loggedAt) < logInterval) {
+		return false
 	}
-	n.failed = err != nil
+	n.failed = failed
 	n.loggedAt = now
-	if err != nil {
-		r.log.Warn("a server's name does not resolve; an address that it had stays", "name", host, "err", err)
-		return
-	}
-	r.log.Info("a server's name resolves again", "name", host)
+	return true
 }

@@ -64,6 +64,7 @@ type zone struct {
 	machine *state.Machine
 	log     strings.Builder
 	*Refresher
+	here fakeNode
 
 	mu      sync.Mutex
 	names   map[string]string // addresses, or an error after "!"
@@ -84,6 +85,7 @@ func newZone(t *testing.T, every int, servers ...string) *zone {
 		view:  z.machine.View,
 		watch: func() <-chan struct{} { z.mu.Lock(); defer z.mu.Unlock(); return z.changed },
 	}
+	z.node = &z.here
 	z.Refresher.propose = func(_ context.Context, ops []state.Op) error { return z.apply(ops...) }
 	ops := []state.Op{state.SetLevel{Level: 2}, state.Set{Option: state.OptResolve, Value: state.Int(every)}}
 	for i, s := range servers {
@@ -123,6 +125,9 @@ func (z *zone) answer(ctx context.Context, host string, _ []netip.Addr) ([]netip
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
+	if text == noSuchName {
+		return nil, &net.DNSError{Name: host, Err: "no such host", IsNotFound: true}
+	}
 	if why, bad := strings.CutPrefix(text, "!"); bad {
 		return nil, errors.New(why)
 	}
@@ -139,6 +144,10 @@ func (z *zone) name(host, text string) {
 func (z *zone) where() string {
 	var all []string
 	for _, s := range z.machine.View().Services[0].Servers {
+		if s.IP == state.Withdrawn && !s.Usable() {
+			all = append(all, "withdrawn")
+			continue
+		}
 		all = append(all, s.IP.String())
 	}
 	return strings.Join(all, " ")
@@ -213,7 +222,7 @@ func TestANameThatDoesNotResolveKeepsItsAddress(t *testing.T) {
 		}
 		z.name("www", "10.0.0.1")
 		z.pass(5 * time.Minute)
-		if a, b := strings.Count(z.log.String(), "does not resolve; an address that it had stays"), strings.Count(z.log.String(), "resolves again"); a != 1 || b != 1 {
+		if a, b := strings.Count(z.log.String(), "does not resolve; a working server keeps its address"), strings.Count(z.log.String(), "resolves again"); a != 1 || b != 1 {
 			t.Errorf("%d and %d lines, want one of each:\n%s", a, b, z.log.String())
 		}
 		if f, n := z.Failures.Load(), z.Lookups.Load(); f < 100 || n < f+20 {

@@ -1,0 +1,15 @@
+package dns
+
+import (
+	"pen/internal/config"
+	"pen/state"
+)
+
+// Node is what only the node that does the lookups can say about their answers.
+type Node interface {
+	// Local returns its own settings.
+	Local() *config.Local
+	// Failed returns the slots of the servers of s that have failed, as this node sees them. The state does not
+	// show that while there is no quorum.
+	Failed(s *state.Service) map[int]bool
+}
