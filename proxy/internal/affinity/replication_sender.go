@@ -153,9 +153,11 @@ func (at *Table) flushBatch(ctx context.Context) (int, error) {
 	}
 	at.logOverflow()
 	var r state.Result
-	proposedAt, err := at.catchUp(ctx, cfg, batch, now)
-	if err == nil {
-		r, err = at.save(ctx, cfg, slices.Insert(visits, 0, earlier...), proposedAt)
+	var err error
+	if at.mustCatchUp(cfg, batch) {
+		r, err = at.catchUp(ctx, batch, earlier, visits, now)
+	} else {
+		r, err = at.save(ctx, cfg, slices.Insert(visits, 0, earlier...), now)
 	}
 	if err != nil && r.Err == nil {
 		at.failures.Add(1)
@@ -196,9 +198,14 @@ func (at *Table) save(ctx context.Context, cfg *tableConfig, visits []state.Visi
 		cfg.local.Record(cfg.Service, visits, now, state.Time(localPause.Milliseconds()))
 		return state.Result{}, nil
 	}
+	return at.proposeVisits(ctx, now, state.Visits{Service: at.id, Clients: visits})
+}
+
+// proposeVisits proposes a command with the time t, and waits for batchTimeout at most.
+func (at *Table) proposeVisits(ctx context.Context, t state.Time, ops ...state.Op) (state.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, batchTimeout)
 	defer cancel()
-	return at.propose(ctx, state.Command{Time: now, Ops: []state.Op{state.Visits{Service: at.id, Clients: visits}}})
+	return at.propose(ctx, state.Command{Time: t, Ops: ops})
 }
 
 // logFailure logs the first failed proposal, and the first successful proposal after it. The caller
