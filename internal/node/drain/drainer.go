@@ -240,7 +240,7 @@ func (d *Drainer) Serve(ctx context.Context, allow func(until time.Time)) {
 	defer renewing.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	renewing.Go(func() { d.grants.run(ctx, allow, d.Abort) })
+	renewing.Go(func() { d.grants.run(ctx, allow, d.maxGrantWait, d.Abort) })
 	if d.list.late {
 		renewing.Go(func() { d.cfg.Traffic.ProbeClients(ctx) })
 	}
@@ -345,7 +345,7 @@ func (d *Drainer) Abort(why error) {
 }
 
 // Shorten is for a node that stops: a drain in progress ends within limit, and later ones last no
-// longer.
+// longer. They also end after a few seconds without a grant.
 func (d *Drainer) Shorten(limit time.Duration) {
 	d.update(func() {
 		d.limit = &limit
@@ -365,6 +365,18 @@ func (d *Drainer) timeLimit() time.Duration {
 		return min(limit, *d.limit)
 	}
 	return limit
+}
+
+// maxGrantWait returns how long a drain goes on without a grant. The holder may only be suspended. But a
+// node that stops cannot replace a holder that has failed, and its next process can.
+func (d *Drainer) maxGrantWait() time.Duration {
+	d.mu.Lock()
+	stopping := d.limit != nil
+	d.mu.Unlock()
+	if stopping {
+		return d.cfg.silenceLimit()
+	}
+	return cluster.MaxSuspension
 }
 
 // Status returns the current status.

@@ -499,6 +499,42 @@ func TestDrainOutlastsASuspensionOfTheHolder(t *testing.T) {
 	})
 }
 
+func TestStoppingNodeEndsADrainThatNobodyForwards(t *testing.T) {
+	for name, c := range map[string]struct{ silentBefore, left time.Duration }{
+		"the holder fails during the stop": {0, 5 * time.Second},
+		"it has failed before":             {10 * time.Second, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			draining(t, func(t *testing.T, w *world, a, b, _ *node) {
+				w.do(func() { b.cutOff = true })
+				time.Sleep(c.silentBefore)
+				began := time.Now()
+				a.Shorten(30 * time.Second)
+				a.Wait(t.Context())
+				if got := time.Since(began); (got - c.left).Abs() > 2*beat {
+					t.Errorf("the drain ends after %v, want about %v", got, c.left)
+				}
+				a.wasReset(t)
+			})
+		})
+	}
+}
+
+func TestStoppingNodeDrainsThroughAShortSilence(t *testing.T) {
+	draining(t, func(t *testing.T, w *world, a, b, _ *node) {
+		a.Shorten(30 * time.Second)
+		for range 3 {
+			w.do(func() { b.cutOff = true })
+			time.Sleep(4 * time.Second)
+			w.do(func() { b.cutOff = false })
+			time.Sleep(2 * time.Second)
+		}
+		if !a.Status().Draining || len(b.forwardsTo(a)) != 1 {
+			t.Errorf("status %+v, and the holder forwards %v", a.Status(), b.forwardsTo(a))
+		}
+	})
+}
+
 func TestForwardingEndsAtOnceWithTheProcess(t *testing.T) {
 	draining(t, func(t *testing.T, w *world, a, b, _ *node) {
 		w.do(func() { a.cutOff, a.exited = true, true })

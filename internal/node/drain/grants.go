@@ -37,8 +37,9 @@ func (g *grants) first(ctx context.Context) error {
 func (g *grants) pause(ctx context.Context) bool { return wait.Sleep(ctx, g.grantTime()/4) }
 
 // run renews the grant until ctx ends, and passes each to allow. It calls lost when the drain can
-// not go on. A grant without forwarding lets no bytes reach the servers: the clients have been reset.
-func (g *grants) run(ctx context.Context, allow func(until time.Time), lost func(why error)) {
+// not go on, as when the last grant is older than maxWait. A grant without forwarding lets no bytes
+// reach the servers: the clients have been reset.
+func (g *grants) run(ctx context.Context, allow func(until time.Time), maxWait func() time.Duration, lost func(why error)) {
 	allow(g.until)
 	g.Traffic.RelayUntil(g.until)
 	answered := time.Now()
@@ -56,7 +57,7 @@ func (g *grants) run(ctx context.Context, allow func(until time.Time), lost func
 		case errors.Is(err, errNotForwarded):
 			allow(g.until)
 			lost(err)
-		case time.Since(answered) > cluster.MaxSuspension: // the holder may be suspended
+		case time.Since(answered) > maxWait():
 			lost(errNoGrant)
 		}
 		if !g.pause(ctx) {
