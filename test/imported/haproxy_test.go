@@ -15,7 +15,7 @@ import (
 )
 
 // fixedSeeds run with the other tests. README.md says what the first six find in old releases.
-var fixedSeeds = []uint64{535, 3629, 2117, 17, 27, 160, 5, 6, 13, 22, 375623085, 562861985, 620063395, 620063488}
+var fixedSeeds = []uint64{535, 3629, 2117, 17, 27, 160, 5, 6, 13, 22, 375623085, 446995307, 562861985, 620063395, 620063488}
 
 func seeds() (all []uint64) {
 	if *firstSeed == 0 && *newSeeds == 0 {

@@ -146,6 +146,17 @@ func (j *judge) excused(r request, backend string, a aspect, least level) bool {
 	})
 }
 
+// refusedBesideAllow reports whether pen refuses a request that haproxy answers by itself, and the import
+// has announced that at an `allow`. Such a line also affects the clients that it does not name: the route
+// goes where the named ones went, and refuses those that a later rule answered.
+func (j *judge) refusedBesideAllow(r request, d difference) bool {
+	return d.got.refuses() && d.want[destination] == "" && slices.ContainsFunc(j.warnings, func(w warning) bool {
+		l := j.lines[w.line-1]
+		passes := l.backend == nil || l.backend.reached(r)
+		return passes && w.level >= dangerous && strings.HasPrefix(l.text, "http-request allow ")
+	})
+}
+
 var (
 	refusal = regexp.MustCompile(`^(4.*|302 ` + loginPage + `)$`)
 	forgery = regexp.MustCompile(`client|192\.0\.2\.9|forged`)
@@ -180,6 +191,8 @@ func (j *judge) compare(r request, want, got, respelled outcome) {
 		case slices.ContainsFunc(j.tolerated, func(is func(difference) bool) bool { return is(d) }):
 			worst = max(worst, harmless)
 		case j.excused(r, want[destination], a, least), respelled != nil && j.excused(r, respelled[destination], a, least):
+			worst = max(worst, excused)
+		case j.refusedBesideAllow(r, d):
 			worst = max(worst, excused)
 		default:
 			worst = different
