@@ -113,7 +113,7 @@ func serve(ctx context.Context, line *config.CommandLine) int {
 		fmt.Fprint(os.Stderr, config.Usage())
 		return misuse
 	case err != nil:
-		fmt.Fprintln(os.Stderr, err)
+		fmt.Fprintln(os.Stderr, config.SecretsOf(nil).HideError(err)) // a service's stderr is its log
 		return failed
 	}
 	return ok

@@ -14,7 +14,7 @@ import (
 var acmeKeywords = []Keyword{
 	{
 		Name: "acme", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-		Args:  []Arg{{Name: "NAME ...", Type: TypeWords, list: true}},
+		Args:  []Arg{{Name: "NAME ...", Type: TypeWords, list: true, public: true}},
 		Help:  "use TLS to clients, and order and renew certificates for these names",
 		check: checkACMENames,
 		ops:   setACMENames(state.OptACME),
@@ -25,11 +25,11 @@ var acmeKeywords = []Keyword{
 			a, err := mail.ParseAddress(text)
 			return err == nil && a.Address == text
 		}),
-	acmeSetting(state.OptACMEServer, "URL", "directory URL of the ACME CA",
+	withPublicURL(acmeSetting(state.OptACMEServer, "URL", "directory URL of the ACME CA",
 		"a URL that begins with https://, without a password", func(text string) bool {
 			u, err := url.Parse(text)
 			return err == nil && u.Scheme == "https" && u.Hostname() != "" && u.User == nil
-		}),
+		})),
 	fileKeyword(state.OptACMECAFile, "FILE", "CA certificates for verifying acme_server"),
 	passwordFileKeyword(state.OptACMEEABFile, "file with the key ID and HMAC key for external account binding at the ACME CA"),
 }

@@ -13,7 +13,7 @@ import (
 var acmeDNSKeywords = []Keyword{
 	{
 		Name: "acme_dns", Kind: KindReplicated, Negatable: true, NotOriginal: true,
-		Args:  []Arg{{Name: "exec|rfc2136", Type: TypeEnum, Among: []string{"exec", "rfc2136"}}, {Name: "TARGET", Type: TypeText}},
+		Args:  []Arg{{Name: "exec|rfc2136", Type: TypeEnum, Among: []string{"exec", "rfc2136"}}, {Name: "TARGET", Type: TypeText, public: true}},
 		Help:  "answer ACME challenges in DNS, through a program or by updates to a name server",
 		check: checkDNSProvider,
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
@@ -33,7 +33,7 @@ var acmeDNSKeywords = []Keyword{
 	passwordFileKeyword(state.OptACMEDNSKeyFile, "file with the TSIG key that signs the updates of acme_dns rfc2136"),
 	{
 		Name: "acme_dns_domains", Kind: KindReplicated, Negatable: true, NotOriginal: true,
-		Args: []Arg{{Name: "DOMAIN ...", Type: TypeWords}},
+		Args: []Arg{{Name: "DOMAIN ...", Type: TypeWords, public: true}},
 		Help: "use acme_dns only for wildcards and for the names in these domains",
 		check: func(s *Statement) *Error {
 			if i := slices.IndexFunc(s.texts(0), state.IsWildcard); i >= 0 {

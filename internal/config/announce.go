@@ -46,7 +46,7 @@ const localTable = 255
 
 var announceKeyword = asClusterKeyword(Keyword{
 	Name: "announce",
-	Args: []Arg{{Name: "arp|route TABLE|exec FILE", Type: TypeWords}},
+	Args: []Arg{{Name: "arp|route TABLE|exec FILE", Type: TypeWords, public: true}},
 	Help: "how the network learns which node has the addresses",
 	set: func(s *Statement, l *Local) {
 		if len(s.Args) > 0 {

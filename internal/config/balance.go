@@ -15,7 +15,7 @@ var balanceKeyword = Keyword{
 	Args: []Arg{
 		{Name: "METHOD", Type: TypeEnum, Among: []string{"roundrobin", "weighted_roundrobin", "leastconn", "weight", "prio", "hash"}},
 		{Name: "FORMULA", Type: TypeEnum, Among: slices.Concat(hashes, keySources), Optional: true},
-		{Name: "NAME", Type: TypeText, Optional: true},
+		{Name: "NAME", Type: TypeText, Optional: true, public: true},
 	},
 	Help:  "how a server is chosen for a client that has none",
 	check: checkBalance, ops: balanceOps, reply: queryReply(balanceOf),
@@ -25,7 +25,7 @@ var stickyKeyword = Keyword{
 	Name: "sticky", Kind: KindReplicated, PerService: true, NotOriginal: true,
 	Args: []Arg{
 		{Name: "MODE", Type: TypeEnum, Among: []string{"address", "off", "cookie"}},
-		{Name: "NAME", Type: TypeText, Optional: true},
+		{Name: "NAME", Type: TypeText, Optional: true, public: true},
 	},
 	Help:  "keep a client on its server by its address, by pen's own cookie NAME, or not at all",
 	check: checkSticky, ops: stickyOps, reply: queryReply(stickyOf),

@@ -12,7 +12,7 @@ import (
 const maxBanMinutes = 365 * 24 * 60
 
 var (
-	banAddress = Arg{Name: "ADDRESS[/LENGTH]", Type: TypeText}
+	banAddress = Arg{Name: "ADDRESS[/LENGTH]", Type: TypeText, public: true}
 
 	banKeyword = Keyword{
 		Name: "ban", Kind: KindReplicated, Contexts: InControl, NotOriginal: true,

@@ -3,7 +3,7 @@ package config
 import "pen/state"
 
 var bodyMaxKeyword = parsedKeyword(state.OptBodyMax, true, "answer with 413 if a request's body is larger; in bytes, or with K, M or G",
-	func(text string) error { _, err := state.ParseByteSize(text); return err }, Arg{Name: "SIZE", Type: TypeText})
+	func(text string) error { _, err := state.ParseByteSize(text); return err }, Arg{Name: "SIZE", Type: TypeText, public: true})
 
 // largerBodyMax warns of a route's target that raises or removes body_max in vain, because the limit of
 // the listening service s still applies.

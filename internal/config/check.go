@@ -35,7 +35,8 @@ type Finding struct {
 	// Further counts the other lines that have this fault and no finding of their own. One more is a new fault.
 	Further int `json:"-"`
 
-	ofServers bool // see checks.mismatchf
+	ofServers bool   // see checks.mismatchf
+	line      string // see Error.line
 }
 
 // The severities. With an error pen does not start, but see Finding.Strict.
@@ -117,6 +118,7 @@ func (c Checker) examine(plan *Plan, statements []Statement, broken bool) Report
 	a.classic = areClassic(statements)
 	a.saved = savedFiles(statements)
 	a.run(statements)
+	a.findings.noteLines(statements)
 	return a.findings
 }
 
@@ -189,6 +191,7 @@ func (f Finding) asError(what string) *Error {
 		What: what,
 		Want: f.Expected,
 		Hint: f.Hint,
+		line: f.line,
 	}
 }
 

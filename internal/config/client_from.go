@@ -7,7 +7,7 @@ import (
 )
 
 var clientFromKeyword = parsedKeyword(state.OptClientFrom, true, "take the client's address from this header if the peer is in the access list",
-	func(text string) error { _, err := state.ParseClientFrom(text); return err }, Arg{Name: "HEADER"}, listArg)
+	func(text string) error { _, err := state.ParseClientFrom(text); return err }, Arg{Name: "HEADER", public: true}, listArg)
 
 // clientFrom reports a client_from that would trust no peer, or every peer, or that would refuse all visitors.
 func (c *checks) clientFrom(s *state.Service) {

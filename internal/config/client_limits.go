@@ -7,13 +7,13 @@ import "pen/state"
 var clientLimitKeywords = []Keyword{
 	withNone(0, notOriginal(number(state.OptClientConnMax, count(1, maxConns), "maximum number of connections or UDP flows per client"))),
 	parsedKeyword(state.OptClientRate, true, "maximum rate of new connections per client",
-		func(text string) error { _, err := state.ParseRate(text); return err }, Arg{Name: "N/SECONDS"}),
+		func(text string) error { _, err := state.ParseRate(text); return err }, Arg{Name: "N/SECONDS", public: true}),
 	parsedKeyword(state.OptRequestRate, true, "maximum rate of HTTP requests per client; with count, no request is refused",
 		func(text string) error { _, err := state.ParseRequestRate(text); return err },
-		Arg{Name: "N/SECONDS"}, Arg{Name: "count", Type: TypeEnum, Among: []string{"count"}, Optional: true}),
+		Arg{Name: "N/SECONDS", public: true}, Arg{Name: "count", Type: TypeEnum, Among: []string{"count"}, Optional: true}),
 	clientFromKeyword,
 	parsedKeyword(state.OptClientPrefix, false, "prefix lengths that identify a client for its limits",
-		func(text string) error { _, err := state.ParsePrefixLengths(text); return err }, Arg{Name: "IPV4"}, Arg{Name: "IPV6"}),
+		func(text string) error { _, err := state.ParsePrefixLengths(text); return err }, Arg{Name: "IPV4", public: true}, Arg{Name: "IPV6", public: true}),
 	withNoList(state.OptClientExempt, state.OptClientExemptList, notOriginal(listKeyword(state.OptClientExempt, state.OptClientExemptList, "access list of clients that are exempt from the limits per client"))),
 }
 

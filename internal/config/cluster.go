@@ -99,7 +99,7 @@ var clusterKeywords = []Keyword{
 	}),
 	asClusterKeyword(Keyword{
 		Name: "gateway",
-		Args: []Arg{{Name: "auto|none|ADDRESS ...", Type: TypeWords}},
+		Args: []Arg{{Name: "auto|none|ADDRESS ...", Type: TypeWords, public: true}},
 		Help: "machine that one node of a pair must reach to hold the addresses alone",
 		set:  setGateway,
 		reply: func(_ *Statement, _ *state.View, l *Local) string {

@@ -14,7 +14,7 @@ import (
 var directKeywords = []Keyword{
 	{
 		Name: "dsr_if", Kind: KindReplicated, Negatable: true, PerService: true,
-		Args: []Arg{{Name: "INTERFACE", Type: TypeText}},
+		Args: []Arg{{Name: "INTERFACE", Type: TypeText, public: true}},
 		Help: "interface on which to forward packets to servers that reply to clients directly",
 		check: func(s *Statement) *Error {
 			if s.No || len(s.Args) == 0 {

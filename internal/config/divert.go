@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"pen/state"
@@ -25,13 +26,23 @@ var divertKeyword = Keyword{
 		}
 		return nil
 	},
-	ops: divertOps,
+	public: publicDivert,
+	ops:    divertOps,
 	reply: func(s *Statement, v *state.View, _ *Local) string {
 		if len(s.Args) > 0 {
 			return ""
 		}
 		return line(strings.Join(divertLines(serviceOr(v, s.Service)), "\n"))
 	},
+}
+
+// publicDivert shows a `divert` line without the text of its condition.
+func publicDivert(words []string, isNegated bool) []string {
+	if isNegated || len(words) < 3 {
+		return publicCondition(words)
+	}
+	target := len(words) - 1
+	return slices.Concat(publicCondition(words[:target]), words[target:])
 }
 
 func divertOps(s *Statement, e *environment) ([]state.Op, error) {

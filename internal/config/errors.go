@@ -37,6 +37,8 @@ type Error struct {
 	// foreign says that the line resembles no statement. What then quotes a file that may be no
 	// configuration at all, but a secret: see redactFileContent.
 	foreign bool
+	// line is the line that the error is about, if that has secrets: see Secrets.HideError.
+	line string
 }
 
 // Unwrap returns the underlying error.

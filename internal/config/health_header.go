@@ -21,7 +21,8 @@ var healthHeaderKeyword = Keyword{
 		}
 		return nil
 	},
-	ops: healthHeaderOps,
+	public: func(words []string, _ bool) []string { return publicHeader(words) },
+	ops:    healthHeaderOps,
 	reply: func(s *Statement, v *state.View, _ *Local) string {
 		if len(s.Args) > 0 {
 			return ""

@@ -20,7 +20,7 @@ var httpKeywords = []Keyword{
 	},
 	notOriginal(onOff(state.OptHTTPLog, "add a line for each request to the access log")),
 	parsedKeyword(state.OptHTTPLogFields, true, "add wrong_password, user_agent or referrer to the lines of http_log",
-		func(text string) error { _, err := state.ParseHTTPLogFields(text); return err }, Arg{Name: "FIELD ...", Type: TypeWords}),
+		func(text string) error { _, err := state.ParseHTTPLogFields(text); return err }, Arg{Name: "FIELD ...", Type: TypeWords, public: true}),
 	{
 		Name: "http_forwarded", Kind: KindReplicated, PerService: true, NotOriginal: true,
 		Args: []Arg{{Name: "HOW", Type: TypeEnum, Among: forwardings}},

@@ -15,9 +15,10 @@ const httpsPort = 443
 var answerKeywords = []Keyword{
 	{
 		Name: "redirect", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-		Args:  []Arg{{Name: "https [PORT]|to URL [STATUS]", Type: TypeWords}},
-		Help:  "redirect clients without TLS to the same URL with https, or all clients to another URL",
-		check: func(s *Statement) *Error { _, err := s.redirect(); return err },
+		Args:   []Arg{{Name: "https [PORT]|to URL [STATUS]", Type: TypeWords}},
+		Help:   "redirect clients without TLS to the same URL with https, or all clients to another URL",
+		public: publicURLs,
+		check:  func(s *Statement) *Error { _, err := s.redirect(); return err },
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			ops, _ := s.redirect() // it was checked
 			return ops, nil

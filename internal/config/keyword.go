@@ -47,6 +47,7 @@ type Arg struct {
 	Optional bool
 	filler   bool // a literal word, Name, which the parser inserts if the line omits it
 	list     bool // all words that are left, which may continue on further lines of a file
+	public   bool // free text that anybody may see, see Public
 }
 
 // Type is what an argument may be.
@@ -103,6 +104,10 @@ type Keyword struct {
 	reject   func(s *Statement) *Reply                    // lenient parsing; nil: accepted
 	reason   string                                       // unavailable: what is missing
 	noEffect func(*Statement) string                      // why the statement has no effect; empty: it has one
+
+	// public declares which arguments anybody may see, where that depends on their words. It returns a word
+	// for each, see publicWords, and gets at least one. The words may be invalid. nil: Arg.public decides.
+	public func(words []string, isNegated bool) []string
 
 	isCommand bool // listed in penctl(1) instead of pen.conf(5)
 	fileOnly  bool // refused on the command line, so help names no option

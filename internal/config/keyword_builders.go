@@ -97,6 +97,12 @@ func withoutReply(k Keyword) Keyword {
 	return k
 }
 
+// withPublicURL declares that anybody may see the keyword's URL, without its login and query.
+func withPublicURL(k Keyword) Keyword {
+	k.public = publicURLs
+	return k
+}
+
 // notOriginal marks a word that the original does not have.
 func notOriginal(k Keyword) Keyword { k.NotOriginal = true; return k }
 

@@ -37,7 +37,7 @@ var logKeywords = []Keyword{
 	},
 	{
 		Name: "access_log", Kind: KindLocal, Negatable: true, NotOriginal: true,
-		Args:  []Arg{{Name: "FILE|stderr|syslog", Type: TypePath}, {Name: syslogForm, Type: TypeWords, Optional: true}},
+		Args:  []Arg{{Name: "FILE|stderr|syslog", Type: TypePath}, {Name: syslogForm, Type: TypeWords, Optional: true, public: true}},
 		check: checkAccessLog,
 		Help:  "log one line when a connection or a UDP flow ends",
 		set:   setLog(func(l *Local) *string { return &l.AccessLog }),

@@ -12,7 +12,7 @@ import (
 var machineKeyword = Keyword{
 	Name: "machine", Kind: KindReplicated, Contexts: InControl, NotOriginal: true,
 	Args: []Arg{
-		{Name: "NAME|HOST", Type: TypeText},
+		{Name: "NAME|HOST", Type: TypeText, public: true},
 		{Name: "state", Type: TypeEnum, Among: []string{"state"}, Optional: true, filler: true},
 		{Name: "STATE", Type: TypeEnum, Among: state.ServerStates, Optional: true},
 	},

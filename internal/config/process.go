@@ -132,7 +132,7 @@ func switchKeyword(name string, field func(*Local) *bool, help string) Keyword {
 func startText(name, arg string, t Type, field func(*Local) *string, help string) Keyword {
 	return atStart(Keyword{
 		Name: name, Kind: KindLocal, Negatable: true, NotOriginal: name != "control",
-		Args: []Arg{{Name: arg, Type: t}}, Help: help,
+		Args: []Arg{{Name: arg, Type: t, public: true}}, Help: help,
 		set: func(s *Statement, l *Local) {
 			if s.No {
 				*field(l) = ""

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -272,8 +273,11 @@ func (f *fileParser) stop(column int, what string) {
 
 // parseLine reads a line and follows it if it includes a file.
 func (f *fileParser) parseLine(line, name string) {
-	before := len(f.statements)
+	before, errs, warnings := len(f.statements), len(f.errs), len(f.warnings)
 	f.line(line)
+	for _, e := range slices.Concat(f.errs[errs:], f.warnings[warnings:]) {
+		e.line = lineWithSecrets(line)
+	}
 	if len(f.statements) == before {
 		return
 	}

@@ -9,7 +9,7 @@ import (
 // runAsKeyword builds a keyword that names the user of some programs.
 func runAsKeyword(name, programs string, field func(*Local) *string) Keyword {
 	return asClusterKeyword(Keyword{
-		Name: name, Args: []Arg{{Name: "USER", Type: TypeText}}, fileOnly: true,
+		Name: name, Args: []Arg{{Name: "USER", Type: TypeText, public: true}}, fileOnly: true,
 		Help: "user, such as root, that runs " + programs,
 		set:  func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { *field(l) = v.Text }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {

@@ -31,7 +31,7 @@ var tlsKeywords = []Keyword{
 	},
 	{
 		Name: "ssl_ciphers", Kind: KindReplicated, PerService: true, BareAllowed: true,
-		Args: []Arg{{Name: "LIST", Type: TypeText, Optional: true}},
+		Args: []Arg{{Name: "LIST", Type: TypeText, Optional: true, public: true}},
 		Help: "TLS 1.2 ciphers, by their OpenSSL names",
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			list := ""
@@ -43,7 +43,7 @@ var tlsKeywords = []Keyword{
 	},
 	{
 		Name: "ssl_option", Kind: KindReplicated, Negatable: true, PerService: true,
-		Args: []Arg{{Name: "WORD", Type: TypeText}},
+		Args: []Arg{{Name: "WORD", Type: TypeText, public: true}},
 		Help: "turn off a TLS version, with no_tlsv1.2 or no_tlsv1.3",
 		check: func(s *Statement) *Error {
 			if s.No || len(s.Args) == 0 || slices.Contains(tlsOptions, s.Args[0].Text) {
@@ -93,7 +93,7 @@ func certificateKeyword() Keyword {
 const maxProtocolName = 255
 
 func alpnKeyword() Keyword {
-	k := textKeyword(state.OptALPN, Arg{Name: "LIST", Type: TypeText}, "protocols that TLS clients may choose, preferred first")
+	k := textKeyword(state.OptALPN, Arg{Name: "LIST", Type: TypeText, public: true}, "protocols that TLS clients may choose, preferred first")
 	k.check = func(s *Statement) *Error {
 		for _, list := range s.texts(0) {
 			for name := range strings.SplitSeq(list, ",") {

@@ -37,15 +37,15 @@ type Track struct {
 	Args    []string // of a program
 }
 
-// Summary names the line for the log and the status page. It leaves out a check's queries and texts, which
-// may be secret.
-func (t Track) Summary() string {
-	c, err := health.ParseText(t.Check)
-	if err != nil || t.Address == "" {
-		return t.Text
+// Summary names the line for the log and the status page, by its public words.
+func (t Track) Summary() string { return strings.TrimPrefix(Public("track "+t.Text), "track ") }
+
+// publicTrack shows a `track` line without a program's arguments, and with its check as publicCheck does.
+func publicTrack(words []string, _ bool) []string {
+	if len(words) == 1 || words[0] == "exec" || words[0] == "link" {
+		return showFirst(2, words)
 	}
-	port, _, _ := strings.Cut(t.Text, " ")
-	return port + " " + c.Summary()
+	return slices.Concat(words[:1], publicCheck(words[1:], false))
 }
 
 // Program returns the file that t runs, or "".
@@ -89,9 +89,10 @@ const trackForm = "[HOST:]PORT CHECK ...|exec FILE [ARG ...]|link NAME"
 var trackKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "track", Repeatable: true, Reloaded: true,
-		Args:  []Arg{{Name: trackForm, Type: TypeWords}},
-		Help:  "check that a node must pass to hold the virtual addresses; each line adds one",
-		check: checkTrack,
+		Args:   []Arg{{Name: trackForm, Type: TypeWords}},
+		Help:   "check that a node must pass to hold the virtual addresses; each line adds one",
+		public: publicTrack,
+		check:  checkTrack,
 		set: func(s *Statement, l *Local) {
 			if t, _, err := parseTrack(s.texts(0)); err == nil {
 				l.Tracking.Tracks = append(slices.Clip(l.Tracking.Tracks), t)

@@ -78,11 +78,11 @@ func TestCheckFindsInTracks(t *testing.T) {
 
 func TestATracksSummaryHasNoSecret(t *testing.T) {
 	for line, want := range map[string]string{
-		`6379 tcp AUTH\x20s3cr3t\r\n +OK`: "6379 tcp",
-		"8080 http /up?key=s3cr3t 200":    "8080 http /up",
+		`6379 tcp AUTH\x20s3cr3t\r\n +OK`: "6379 tcp (hidden)",
+		"8080 http /up?key=s3cr3t 200":    "8080 http /up?(hidden) 200",
 		"5432 postgres primary":           "5432 postgres primary",
 		"link eth1":                       "link eth1",
-		"exec /bin/sh /etc/pen/check":     "exec /bin/sh /etc/pen/check",
+		"exec /etc/pen/check s3cr3t":      "exec /etc/pen/check (hidden)",
 	} {
 		track, _, err := parseTrack(strings.Fields(line))
 		if got := track.Summary(); err != nil || got != want {

@@ -20,7 +20,8 @@ var unsupportedKeywords = []Keyword{
 	unknownToControl(negatable(ignored("delayed_forward", "there is no delay"))),
 }
 
-func text(name string) Arg { return Arg{Name: name, Type: TypeText} }
+// text returns an argument that is a name or an address.
+func text(name string) Arg { return Arg{Name: name, Type: TypeText, public: true} }
 
 // unsupported is a word of the original that can only be turned off.
 func unsupported(name string, no bool, reason string, args ...Arg) Keyword {

@@ -162,6 +162,15 @@ func (f *fileSettings) sharedLines(v *state.View) (*config.Mentioned, error) {
 	return text.plan.Mentioned, nil
 }
 
+// textSecrets returns the secrets of the lines that have findings, in the node's file and in the revision.
+func (f *fileSettings) textSecrets() config.Secrets {
+	secrets := f.own.Load().findings.Secrets()
+	if text, _ := f.revisionText(f.now().View); text != nil { // an unreadable revision has no findings
+		secrets = append(secrets, text.findings.Secrets()...)
+	}
+	return secrets
+}
+
 // faultsKey changes whenever the faults in force may have.
 type faultsKey struct {
 	own, revision *examinedText
@@ -198,6 +207,10 @@ func (f *fileSettings) faults() commands.Faults {
 			if !slices.ContainsFunc(found.Lines, func(line config.Finding) bool { return line.What == f.What }) {
 				found.Lines = append(found.Lines, f)
 			}
+		}
+		secrets := config.SecretsOf(now.View)
+		for i, line := range found.Lines {
+			found.Lines[i] = secrets.HideFinding(line)
 		}
 		if lines, err := f.sharedLines(now.View); err == nil {
 			found.Undecided = lines.LackingSinglePrimary(now.View, f.local.Load())

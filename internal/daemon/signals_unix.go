@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"pen/internal/base/notice"
+	"pen/internal/config"
 )
 
 // catchSignals catches HUP, USR1 and USR2 until end is called. It must run before anything is
@@ -40,10 +41,14 @@ func (d *daemon) signal(ctx context.Context, s os.Signal) {
 			d.log.Error("a log is not opened again; the one before stays", "err", err)
 		}
 		ctx, notices := notice.Collect(ctx)
-		if _, err := d.Reload(ctx, "SIGHUP", false); err != nil {
-			d.log.Error("settings not read again; nothing was changed", "err", err)
+		before := d.state.View()
+		_, err := d.Reload(ctx, "SIGHUP", false)
+		secrets := append(config.SecretsOf(before), config.SecretsOf(d.state.View())...)
+		secrets = append(secrets, d.file.textSecrets()...)
+		if err != nil {
+			d.log.Error("settings not read again; nothing was changed", "err", secrets.HideError(err))
 		}
-		notice.Log(d.log.With("by", "SIGHUP"), notices.Take())
+		notice.Log(d.log.With("by", "SIGHUP"), notices.Take(), secrets.Hide)
 		done()
 	case syscall.SIGUSR1:
 		d.commands.ReportStatus(ctx)

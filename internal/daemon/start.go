@@ -85,7 +85,7 @@ func Run(ctx context.Context, c Config) error {
 		if !parent.Waits() {
 			return err
 		}
-		parent.Fail(err)
+		parent.Fail(errors.New(config.SecretsOf(nil).HideError(err)))
 		return ErrReported
 	}
 	return nil
@@ -270,10 +270,12 @@ func (d *daemon) build(o proxy.Options, mayForward func() (packets, answers bool
 		Faults:       d.faults,
 		SharedLines:  d.file.sharedLines,
 		ExamineFiles: d.examineFiles,
+		TextSecrets:  d.file.textSecrets,
 		Routing:      d.host.Routing,
 	})
 	d.control = control.New(control.Options{
 		Handler: d.commands.Handle, Allow: d.controlACLPermits, Inherited: d.predecessor.controlSockets(), Takeover: d.takeoverHandler(), Log: d.log,
+		LogFilter: d.commands.LogFilter,
 	})
 	d.metrics = metrics.New(metrics.Options{
 		Collect: d.commands.CollectMetrics, Allow: d.controlACLPermits, Inherited: d.predecessor.metricsSockets(), Log: d.log,

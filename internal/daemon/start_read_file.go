@@ -87,7 +87,7 @@ func (d *daemon) firstFile(file startFile) ([]config.Statement, error) {
 		return nil, nil
 	}
 	for _, e := range append(slices.Clone(d.file.line.Warnings), file.Warnings...) {
-		d.log.Warn("accepted for compatibility, but probably a mistake: " + e.Error())
+		d.log.Warn("accepted for compatibility, but probably a mistake: " + config.SecretsOf(nil).HideError(e))
 	}
 	for _, f := range d.file.line.Conflicts(file.Statements) {
 		d.log.Warn(f.String())

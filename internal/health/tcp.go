@@ -24,5 +24,5 @@ func (d dialogue) talk(_ context.Context, c *conn, _ *Server) error {
 	case c.received == 0:
 		return err
 	}
-	return failed("the answer %s has no %s", quote(c.head), quote(d.expect))
+	return failed("the answer %s lacks the expected text", quote(c.head))
 }

@@ -85,5 +85,5 @@ func (h *Handler) opText(o state.Op) string {
 		}
 		return o.String() + " blacklist until " + end.Wall(h.Clock.At(now), now).Time().Format(time.DateTime)
 	}
-	return config.WithoutSecrets(fmt.Sprint(o))
+	return config.PublicOp(o)
 }

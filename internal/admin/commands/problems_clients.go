@@ -9,6 +9,7 @@ import (
 
 	"pen/internal/admin/facts"
 	"pen/internal/admin/history"
+	"pen/internal/config"
 	"pen/proxy"
 	"pen/state"
 )
@@ -85,7 +86,7 @@ func addSettingFacts(f *facts.Service, v *state.View, s *state.Service) {
 		f.ClientCertificate = s.Format(state.OptTLSClient)
 	}
 	for _, d := range s.Diverts {
-		f.Diverts = append(f.Diverts, facts.Divert{Condition: d.Condition.String(), Service: d.To, Status: fixedStatus(v.Service(d.To))})
+		f.Diverts = append(f.Diverts, facts.Divert{Condition: config.PublicCondition(d.Condition), Service: d.To, Status: fixedStatus(v.Service(d.To))})
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -68,6 +69,9 @@ type Options struct {
 	// Allow is asked about the address of every peer that does not come over a
 	// Unix socket. Nil allows all.
 	Allow func(netip.Addr) bool
+	// LogFilter returns the function that removes secrets from the notices about a line before they are
+	// logged. Nil removes nothing.
+	LogFilter func(line string) func(string) string
 	// Inherited are sockets that another process has opened.
 	Inherited Sockets
 	// Takeover is called with the Unix socket connection of a process that wants to replace this
@@ -78,34 +82,39 @@ type Options struct {
 
 // Server answers on a control port.
 type Server struct {
-	handler  Handler
-	allow    func(netip.Addr) bool
-	log      *slog.Logger
-	takeover func(context.Context, Peer, *net.UnixConn)
-	port     Port
-	conns    connLimiter
-	counters counters
-	access   atomic.Pointer[Access]
-	warnings LogLimiter
-	serving  sync.WaitGroup
-	stop     sync.Once
-	stopped  chan struct{}
-	left     atomic.Bool // another process listens now
+	handler   Handler
+	logFilter func(line string) func(string) string
+	allow     func(netip.Addr) bool
+	log       *slog.Logger
+	takeover  func(context.Context, Peer, *net.UnixConn)
+	port      Port
+	conns     connLimiter
+	counters  counters
+	access    atomic.Pointer[Access]
+	warnings  LogLimiter
+	serving   sync.WaitGroup
+	stop      sync.Once
+	stopped   chan struct{}
+	left      atomic.Bool // another process listens now
 }
 
 // New makes a server that listens nowhere yet. The caller closes it, or runs it.
 func New(o Options) *Server {
 	s := &Server{
-		handler:  o.Handler,
-		allow:    o.Allow,
-		takeover: o.Takeover,
-		log:      o.Log,
-		port:     Port{Inherited: o.Inherited},
-		stopped:  make(chan struct{}),
+		handler:   o.Handler,
+		logFilter: o.LogFilter,
+		allow:     o.Allow,
+		takeover:  o.Takeover,
+		log:       o.Log,
+		port:      Port{Inherited: o.Inherited},
+		stopped:   make(chan struct{}),
 	}
 	s.SetAccess(Access{Anonymous: All})
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
+	}
+	if s.logFilter == nil {
+		s.logFilter = func(string) func(string) string { return strings.Clone }
 	}
 	if s.allow == nil {
 		s.allow = func(netip.Addr) bool { return true }

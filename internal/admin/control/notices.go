@@ -37,16 +37,16 @@ func (c command) cutNoticesRequest() (text string, asked bool) {
 	return strings.CutSuffix(c.text, noticesRequest)
 }
 
-// deliver sends the notices to the peer if it has asked for them. Otherwise it logs them, at a limited
+// deliver sends the notices about a line to the peer if it has asked for them. Otherwise it logs them, at a limited
 // rate.
-func (s *Server) deliver(w io.Writer, to Peer, asked bool, all []notice.Notice) {
+func (s *Server) deliver(w io.Writer, to Peer, line string, asked bool, all []notice.Notice) {
 	switch {
 	case len(all) == 0:
 	case asked:
 		io.WriteString(w, noticesMarker)
 		_ = json.NewEncoder(w).Encode(all) // the peer may have gone
 	case s.warnings.Allow():
-		notice.Log(s.log.With("peer", to), all)
+		notice.Log(s.log.With("peer", to), all, s.logFilter(line))
 	}
 }
 

@@ -44,7 +44,7 @@ func FuzzReplySplitter(f *testing.F) {
 	f.Add("a\x00b"+noticesMarker+"[\x00", uint8(200))
 	f.Fuzz(func(t *testing.T, reply string, size uint8) {
 		stream := bytes.NewBufferString(reply)
-		new(Server).deliver(stream, Peer{}, true, careful)
+		new(Server).deliver(stream, Peer{}, "", true, careful)
 		stream.WriteByte(endMarker)
 		var got strings.Builder
 		s, list := newReplySplitter(&got), new(notice.List)

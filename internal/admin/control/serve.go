@@ -65,7 +65,7 @@ func (s *Server) answer(ctx context.Context, c net.Conn, from Peer, line command
 	ctx, notices := notice.Collect(ctx)
 	text, wantsNotices := line.cutNoticesRequest()
 	s.handle(ctx, from, text, withInput(out, c, from, line))
-	s.deliver(out, from, wantsNotices, notices.Take())
+	s.deliver(out, from, text, wantsNotices, notices.Take())
 	if line.wantsMarker {
 		_ = out.WriteByte(endMarker) // Flush has the error
 	}

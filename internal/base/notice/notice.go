@@ -73,13 +73,14 @@ func (l *List) Take() []Notice {
 	return all
 }
 
-// Log writes notices to the log, for a requester who cannot receive them.
-func Log(log *slog.Logger, all []Notice) {
+// Log writes notices to the log, for a requester who cannot receive them. public returns a text without
+// what the readers of the log must not see.
+func Log(log *slog.Logger, all []Notice, public func(string) string) {
 	for _, n := range all {
 		if n.Kind == KindWarning {
-			log.Warn("notice", "text", n.Text)
+			log.Warn("notice", "text", public(n.Text))
 		} else {
-			log.Info("notice", "text", n.Text)
+			log.Info("notice", "text", public(n.Text))
 		}
 	}
 }

@@ -148,7 +148,7 @@ func trackProblems(l *config.Local) []config.Problem {
 			continue
 		}
 		if err := vip.LinkUp(t.Link); err != nil {
-			all = append(all, config.Problem{Keyword: "track", Index: i, Err: fmt.Errorf("track %s: %w", t.Text, err), Warning: true})
+			all = append(all, config.Problem{Keyword: "track", Index: i, Err: fmt.Errorf("track %s: %w", t.Summary(), err), Warning: true})
 		}
 	}
 	return all

@@ -18,12 +18,12 @@ import (
 
 // questions are the control commands whose replies go into the archive, one file each.
 var questions = [][]string{
+	{"config"}, // first, since its secrets are looked for in all that follows
+	{"cluster", "diff"},
 	{"doctor"},
 	{"cluster"},
 	{"cluster", "json"},
 	{"cluster", "log", "100"},
-	{"cluster", "diff"},
-	{"config"},
 	{"events", "500"},
 	{"services"},
 	{"servers"},
@@ -68,11 +68,17 @@ func Write(ctx context.Context, name string, ask Ask, logs []string) (err error)
 	packed := gzip.NewWriter(f)
 	archive := tar.NewWriter(packed)
 	now := time.Now()
+	var statements []string
+	withPublicSettings := func(text []byte) []byte {
+		text, found := publicSettings(text)
+		statements = append(statements, found...)
+		return text
+	}
 	add := func(name string, content []byte, failed error) error {
 		if failed != nil {
 			content = fmt.Appendf(content, "\nincomplete: %v\n", failed)
 		}
-		content = Redact(content)
+		content = Redact([]byte(withoutSecretsOf(statements).Replace(string(publicLog(content)))))
 		head := &tar.Header{Name: "pen-report/" + name, Mode: 0o600, Size: int64(len(content)), ModTime: now}
 		if err := archive.WriteHeader(head); err != nil {
 			return err
@@ -90,6 +96,9 @@ func Write(ctx context.Context, name string, ask Ask, logs []string) (err error)
 			cancel()
 			silent = failed // after one failure, skip the remaining commands
 		}
+		if last := q[len(q)-1]; last == "config" || last == "diff" {
+			reply = withPublicSettings(reply)
+		}
 		if err := add(strings.Join(q, "-")+".txt", reply, failed); err != nil {
 			return err
 		}
@@ -102,7 +111,7 @@ func Write(ctx context.Context, name string, ask Ask, logs []string) (err error)
 	}
 	for i, file := range logs {
 		text, failed := end(file)
-		if err := add(fmt.Sprintf("file-%d.txt", i+1), append([]byte(file+"\n\n"), text...), failed); err != nil {
+		if err := add(fmt.Sprintf("file-%d.txt", i+1), append([]byte(file+"\n\n"), withPublicSettings(text)...), failed); err != nil {
 			return err
 		}
 	}

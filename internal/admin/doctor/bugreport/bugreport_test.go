@@ -26,24 +26,32 @@ func TestRedact(t *testing.T) {
 		{"member id=305c7838106d4aa5efe9c2d42b63839f", "member id=305c7838106d4aa5efe9c2d42b63839f"},
 		{"GET http://admin:pass1@10.0.0.1/x", "GET http://[removed]10.0.0.1/x"},
 		{"Authorization: Basic YW5uYTpwYXNz\r\nHost: x", "Authorization: [removed]\r\nHost: x"},
-		{"header request set X-Origin-Verify pass1 b\nhttp", "header request set X-Origin-Verify [removed]\nhttp"},
-		{"divert header X-Canary pass1 canary\nhttp", "divert header X-Canary [removed]\nhttp"},
-		{"no divert header X-Canary pass1\nhttp", "no divert header X-Canary [removed]\nhttp"},
-		{"divert header X-Canary canary\nhttp", "divert header X-Canary canary\nhttp"},
-		{`health tcp AUTH\x20pass1\r\n +OK`, "health tcp [removed] +OK"},
-		{"track 1812 udp pass1 ok", "track 1812 udp [removed] ok"},
-		{"health tcp\nhttp", "health tcp\nhttp"},
-		{"health https GET /up?k=pass1 200", "health https GET /up?[removed] 200"},
-		{"path / deny if header X-Key pass1\nhttp", "path / deny if header X-Key [removed]\nhttp"},
-		{"health_header X-Probe pass1 b\nhttp", "health_header X-Probe [removed]\nhttp"},
-		{"header request add Cookie $host=pass1", "header request add Cookie [removed]"},
-		{"header request set X-Real-IP $client\nhttp", "header request set X-Real-IP $client\nhttp"},
 		{`{"password": "pass1", "n": 1}`, `{"password": "[removed]", "n": 1}`},
 		{"GET /?api_key=pass1&x=1", "GET /?api_key=[removed]&x=1"},
 		{"-----BEGIN EC PRIVATE KEY-----\npass1\n-----END EC PRIVATE KEY-----\nrest", "[removed]\nrest"},
 		{"-----BEGIN PRIVATE KEY-----\npass1", "[removed]"},
 	} {
 		if got := string(Redact([]byte(c.in))); got != c.want {
+			t.Errorf("%q: got %q, want %q", c.in, got, c.want)
+		}
+	}
+}
+
+func TestAReportHasOnlyThePublicWordsOfSettings(t *testing.T) {
+	for _, c := range []struct{ in, want string }{
+		{"header request set X-Origin-Verify pass1 b\nhttp", "header request set X-Origin-Verify (hidden)\nhttp"},
+		{"header request set X-Real-IP $client\r\nhttp", "header request set X-Real-IP $client\r\nhttp"},
+		{"  divert header X-Canary pass1 canary", "  divert header X-Canary (hidden) canary"},
+		{"# no effect: auth basic users except /pass1", "# no effect: auth basic users except (hidden)"},
+		{"+ service a health_header K pass1  # 2026-01-02 03:04:05 root", "+ service a health_header K (hidden)  # 2026-01-02 03:04:05 root"},
+		{"no difference\n\n# a comment", "no difference\n\n# a comment"},
+		{`msg="settings changed" change="timeout 5; path /a deny except /pass1" by=root`, `msg="settings changed" change="timeout 5; path /a deny except (hidden)" by=root`},
+		{`what="- auth forward sso /c?k=pass1; + http"`, `what="- auth forward sso /c?(hidden); + http"`},
+		{`ExecStart=pen --http --health-header="K pass1" -f`, `ExecStart=pen --http --health_header K (hidden)`},
+		{`ExecStart=pen --http --timeout=5 -f`, `ExecStart=pen --http --timeout=5 -f`},
+	} {
+		text, _ := publicSettings([]byte(c.in))
+		if got := string(publicLog(text)); got != c.want {
 			t.Errorf("%q: got %q, want %q", c.in, got, c.want)
 		}
 	}

@@ -1,0 +1,120 @@
+package config
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"pen/state"
+)
+
+func TestPublic(t *testing.T) {
+	for line, want := range map[string]string{
+		"auth bearer /etc/keys unless method OPTIONS except /hook/S /b": "auth bearer /etc/keys unless method OPTIONS except (hidden)",
+		"service a path /hooks deny except /hooks/S":                    "service a path /hooks deny except (hidden)",
+		"auth forward sso /check?key=S host X-User":                     "auth forward sso /check?(hidden) host X-User",
+		"path /a auth forward sso /check unless client office":          "path /a auth forward sso /check unless client office",
+		"path / deny if header User-Agent S S":                          "path / deny if header User-Agent (hidden)",
+		"no path / deny if header User-Agent S":                         "no path / deny if header User-Agent (hidden)",
+		"path / deny if header User-Agent in /etc/bots":                 "path / deny if header User-Agent in /etc/bots",
+		"path /api request_rate 10/1 count":                             "path /api request_rate 10/1 count",
+		"header response replace Location S S":                          "header response replace Location (hidden)",
+		"header request set X-Real-IP $client":                          "header request set X-Real-IP $client",
+		"header request add Cookie $host=S":                             "header request add Cookie (hidden)",
+		"no header request Cookie":                                      "no header request Cookie",
+		"health_header Key S":                                           "health_header Key (hidden)",
+		"divert header X-Canary S canary":                               "divert header X-Canary (hidden) canary",
+		"divert header X-Canary canary":                                 "divert header X-Canary canary",
+		"no divert header X-Canary S":                                   "no divert header X-Canary (hidden)",
+		"divert method PUT POST writer":                                 "divert method PUT POST writer",
+		"health udp S S":                                                "health udp (hidden)",
+		"health http GET /up?k=S 200 body S":                            "health http GET /up?(hidden) 200 body (hidden)",
+		"health postgres primary":                                       "health postgres primary",
+		"health_user S":                                                 "health_user (hidden)",
+		"track exec /bin/check S":                                       "track exec /bin/check (hidden)",
+		"track 1812 udp S S":                                            "track 1812 udp (hidden)",
+		"respond 200 S S":                                               "respond 200 (hidden)",
+		"redirect to https://example.com/a?S 302":                       "redirect to https://example.com/a?(hidden) 302",
+		"redirect to https://S@example.com/":                            "redirect to https://(hidden)",
+		"server web1 10.0.0.1:80 weight 2":                              "server web1 10.0.0.1:80 weight 2",
+		"acl office permit 10.0.0.0/8":                                  "acl office permit 10.0.0.0/8",
+		"cluster transfer pen2":                                         "cluster transfer pen2",
+
+		// Mistyped lines are logged too.
+		"":                              "",
+		"heder request set Key S":       "(hidden)",
+		"header request Key S":          "header request Key (hidden)",
+		"header set Key S":              "header set (hidden)",
+		"header request set Key:S":      "header request set Key:(hidden)",
+		"path /a deny exept /S":         "path /a deny exept (hidden)",
+		"path /a denny S":               "path /a (hidden)",
+		"path / deny if heder Key S":    "path / deny if (hidden)",
+		"health tpc S S":                "health tpc (hidden)",
+		"auth basic /etc/users /hook/S": "auth basic /etc/users (hidden)",
+	} {
+		if got := Public(line); got != want {
+			t.Errorf("%q: got %q, want %q", line, got, want)
+		}
+		if again := Public(want); strings.Contains(again, "S") != strings.Contains(want, "S") {
+			t.Errorf("%q becomes %q", want, again)
+		}
+	}
+}
+
+// The rule fails safely, so the list here is of the keywords that hide something without saying what. A
+// new keyword with free text either declares it, or joins this list.
+func TestFreeTextIsHiddenUnlessItsKeywordDeclaresIt(t *testing.T) {
+	var got []string
+	for _, k := range table {
+		if !k.isCommand && k.public == nil && slices.ContainsFunc(k.Args, Arg.isHidden) {
+			got = append(got, k.Name)
+		}
+	}
+	if want := []string{"acme_account", "health_user", "respond", "track_user"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	undeclared := Keyword{Args: []Arg{seconds(0), {Name: "TEXT"}, seconds(0)}}
+	if got, want := undeclared.publicArgs([]string{"1", "a", "2"}, false), []string{"1", hidden, hidden}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestEveryOptionIsNamedInItsOperation(t *testing.T) {
+	for _, o := range state.Options() {
+		if got := PublicOp(state.Set{Option: o, Value: state.Int(1)}); !strings.HasPrefix(got, o.String()) && strings.Contains(got, hidden) {
+			t.Errorf("%v: got %q", o, got)
+		}
+	}
+}
+
+func TestAMessageLosesTheSecretsOfItsLines(t *testing.T) {
+	long := strings.Repeat("Token-", 30)
+	secrets := SecretsOf(nil, "path / deny if header Key Open Sesame", `health tcp AUTH\x20pw1 ok`, "path /a deny except /"+long, "respond 503 no such service")
+	for message, want := range map[string]string{
+		"path / deny if header key open sesame has no effect": "path / deny if header key (hidden) (hidden) has no effect",
+		`"AUTH\\x20pw1" is too short`:                         `"(hidden)" is too short`,
+		`except "/` + long[:70] + `" is not below /a`:         `except "(hidden)" is not below /a`,
+		`unexpected argument "ok"`:                            `unexpected argument "(hidden)"`,
+		"service a: the port is open, and ok":                 "service a: the port is open, and ok",
+	} {
+		if got := secrets.Hide(message); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func FuzzPublic(f *testing.F) {
+	f.Add("service a no path /a auth forward s /c?k if header K in f except /b")
+	f.Add("header request set K $client")
+	f.Add("divert header K v s")
+	f.Add("track 80 http /?a body b")
+	f.Fuzz(func(t *testing.T, line string) {
+		words := strings.Fields(line)
+		for i, shown := range publicWords(words) {
+			if !strings.HasPrefix(words[i], strings.TrimSuffix(shown, hidden)) {
+				t.Errorf("%q is shown as %q", words[i], shown)
+			}
+		}
+		SecretsOf(nil, line).Hide(line)
+	})
+}
