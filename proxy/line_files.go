@@ -201,3 +201,20 @@ func CompareUsers(line state.Restriction, current, next *state.Files) (added, ch
 	now, _ := lineFileKeyOf(next, line).load()
 	return cmp.Or(now, empty).Since(cmp.Or(was, empty))
 }
+
+// A Credential is a line of a file of users or keys.
+type Credential = linefile.Credential
+
+// Credentials returns the lines in the contents of the File of `auth basic` or `auth bearer`, unchecked.
+func Credentials(line state.Restriction, contents []byte) []Credential {
+	return linefile.Credentials(linefile.KindOf(line), contents)
+}
+
+// ListedTexts returns the texts in the contents of a condition's file, sorted and in lower case.
+func ListedTexts(contents []byte) ([]string, error) {
+	list, err := linefile.Parse(linefile.Texts, contents)
+	if err != nil {
+		return nil, err
+	}
+	return list.Entries(), nil
+}

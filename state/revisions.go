@@ -158,10 +158,17 @@ type Files struct {
 	// edit, not as an outdated copy. It is nil in a revision that was stored without it.
 	Earlier map[string][]uint64 `json:"earlier,omitempty"`
 
+	// Removed has digests of the latest passwords and keys that were removed from their files, oldest
+	// first. It is nil in a revision that was stored without it, as below RemovedSecretsLevel.
+	Removed []uint64 `json:"removed,omitzero"`
+
 	// CRLs are the revocation lists in force. A revision normally inherits them from the previous one,
 	// even if its own files have older lists. It is nil in a revision that was stored without it.
 	CRLs CRLs `json:"crls,omitzero"`
 }
+
+// RemovedSecretsLevel is the level from which a revision has Files.Removed.
+const RemovedSecretsLevel Level = 13
 
 // CRLs are the newest revocation lists, by a digest of their signer and distribution point.
 type CRLs map[string]CRL

@@ -25,7 +25,7 @@ type Upload struct {
 	Base  int               `json:"base,omitempty"` // for edit: the revision that was edited
 	Files map[string][]byte `json:"files"`
 
-	Absent  []string `json:"absent,omitempty"`  // for apply: server certificates and keys that the sender lacks
+	Absent  []string `json:"absent,omitempty"`  // for apply: the files that the sender lacks, and may lack
 	Lineage string   `json:"lineage,omitempty"` // for replace: the certbot directory that Files come from
 }
 
@@ -232,4 +232,13 @@ func KeyFiles(certificate string) []string {
 		names = append(names, path.Join(path.Dir(certificate), LineageKey))
 	}
 	return names
+}
+
+// Restriction returns the line that a `path` or `auth` statement sets. For any other statement it returns
+// the zero value.
+func (s *Statement) Restriction() (r state.Restriction) {
+	if s.restricts() && !s.No {
+		r, _ = s.restriction() // the parser has checked it
+	}
+	return r
 }

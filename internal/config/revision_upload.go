@@ -10,7 +10,7 @@ import (
 
 // ReadUpload reads a file of shared settings, and all that it names, from this machine.
 func ReadUpload(file string) (Upload, error) {
-	c := &collector{from: directory(filepath.Dir(file)), mayLack: []string{"ssl_certificate", "ssl_key"}}
+	c := &collector{from: directory(filepath.Dir(file)), mayLack: []string{"ssl_certificate", "ssl_key", "path", "auth"}}
 	_, err := c.parse(filepath.Base(file))
 	maps.Copy(c.Data, c.Texts)
 	return Upload{Main: c.Main, Files: c.Data, Absent: c.absent}, err

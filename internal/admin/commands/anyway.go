@@ -35,5 +35,5 @@ func overrideText(by string) string {
 	if !revision.IsOverridden(by) {
 		return ""
 	}
-	return " (refusal overridden with anyway)"
+	return " (overridden with anyway)"
 }

@@ -58,6 +58,8 @@ func (h *Handler) rollback(ctx context.Context, r request) error {
 			want.Keep = true
 		case a.Text == "check":
 			check = true
+		case a.Text == config.Anyway:
+			want.Anyway = true
 		default:
 			return replyError(r.w, fmt.Errorf("%q for rollback, expected %s", a.Text, r.Keyword.Usage()))
 		}
@@ -113,7 +115,7 @@ func (h *Handler) showRevision(r request, v *state.View) error {
 	if r.arg(0) == "files" {
 		return r.replyLines(revision.Names(files), nil)
 	}
-	text, ok := files.Texts[cmp.Or(name, files.Main)]
+	text, ok := revision.Shown(files, cmp.Or(name, files.Main))
 	if !ok {
 		return replyError(r.w, fmt.Errorf("revision %d has no text %q; keys and its other files are never shown", number, name))
 	}

@@ -32,7 +32,7 @@ type Event struct {
 	Text    string    `json:"text"`             // what has happened, in words
 	Cause   string    `json:"cause,omitempty"`  // see Move.Cause
 
-	// Overridden says that a change was made with the word `anyway`, and would have been refused without it.
+	// Overridden says that a change was made with the word `anyway`, and needed it.
 	Overridden bool `json:"overridden,omitempty"`
 
 	// CheckPort is the health_port at which the server has failed, if its clients use another port.

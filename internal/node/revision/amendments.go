@@ -86,6 +86,10 @@ func wholeDigest(f *state.Files, name string) uint64 {
 
 // undoneEdits returns the edits of last that next takes back, at least in part.
 func undoneEdits(last, next *state.Files) (undone []state.Edit) {
+	if _, stays := next.Texts[last.Main]; !stays { // the main text may be applied under any name
+		next = &state.Files{Texts: maps.Clone(next.Texts), Data: next.Data, Main: next.Main}
+		next.Texts[last.Main] = next.Texts[next.Main]
+	}
 	for _, e := range last.Edits {
 		now := lineChanges(last, next, e.File)
 		now[wholeDigest(next, e.File)]++
@@ -97,6 +101,13 @@ func undoneEdits(last, next *state.Files) (undone []state.Edit) {
 		}
 	}
 	return undone
+}
+
+// MustKeep reports whether undoing an edit is a reason to refuse the request. A text that `replace` has
+// changed is not protected, since cron does that to block lists.
+func (r Request) MustKeep(e state.Edit) bool {
+	command, _ := Origin(e.By)
+	return r.Applies() && command == "edit"
 }
 
 // complete gives the files of the last of these revisions what an older program has not recorded, as

@@ -24,6 +24,7 @@ type Request struct {
 	Rollback bool
 	To       int  // the revision to go back to; 0: the previous one
 	Keep     bool // a rollback keeps the current TLS files
+	Anyway   bool // a rollback takes the old files of users and keys, however far back it goes
 }
 
 // Applies reports whether the request is an apply.
@@ -44,12 +45,16 @@ type Draft struct {
 	Notices []notice.Notice // say where the draft's files differ from the request's
 	Undone  []state.Edit    // edits that the draft takes back, perhaps without the requester's knowledge
 
+	// Objections say why a file of users, keys or texts cannot have been made from the one in force.
+	Objections []string
+
 	source  overlay
 	setBack string       // a file that takes a kept revocation list back, even if its contents stay
 	current *state.Files // empty if there is none, or it cannot be read
 
 	ownCRLFiles [][]byte // in force before the first revision
 	editable    editableFiles
+	parsed      []parsedText
 }
 
 // Draft returns the revision that a request of that author asks for, given the revisions of v.
@@ -61,6 +66,12 @@ func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
 	d.Statements, d.Files, err = config.ReadRevision(cmp.Or(r.Main, d.source.base.Main), d.source)
 	if err != nil {
 		return nil, err
+	}
+	d.parsed = append(d.parsed, parsedText{d.Files, lineFilesIn(d.Statements)})
+	if !r.Rollback {
+		if err := k.checkListsSupplied(v, d); err != nil {
+			return nil, err
+		}
 	}
 	named := r.Files
 	if r.Applies() {
@@ -91,9 +102,11 @@ func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
 		if err := d.checkAllUsed(); err != nil {
 			return nil, err
 		}
+		d.objectToUnrelatedFiles()
 	}
 	d.Files.Earlier = d.earlierVersions(r)
-	d.tellOfUsers(r.Rollback)
+	k.trackSecrets(v, d, r.Rollback)
+	d.tellOfEntries(r.Rollback)
 	if r.Applies() || (r.Replaces() && d.NewText) {
 		d.Undone = undoneEdits(d.current, d.Files)
 	}
@@ -108,8 +121,11 @@ func Restored(current, backup *state.Files) (*state.Files, []notice.Notice, erro
 	d.Files.Earlier = nil // any version may have been applied since
 	err := d.keepRevocations(nil)
 	d.coverReturningLists()
+	if backup.Removed != nil || d.current.Removed != nil {
+		d.Files.Removed = removedAfter(slices.Concat(backup.Removed, d.current.Removed), d.credentials(d.current), d.credentials(d.Files))
+	}
 	if current != nil {
-		d.tellOfUsers(true)
+		d.tellOfEntries(true)
 	}
 	return d.Files, d.Notices, err
 }
@@ -133,6 +149,9 @@ func (k *Keeper) chooseFiles(v *state.View, r Request) (*Draft, error) {
 		if err == nil && r.Keep {
 			d.source.base = withTLSFiles(d.source.base, d.current)
 		}
+		if err == nil && !r.Anyway && r.Target(now) < now-1 {
+			d.source.base = d.withCurrentUsers(d.source.base, r.To)
+		}
 	case r.Base != 0 && r.Base != now:
 		err = fmt.Errorf("you have edited revision %d, but the current one is %d: edit that", r.Base, now)
 	case r.Applies():
@@ -150,6 +169,7 @@ func (k *Keeper) chooseFiles(v *state.View, r Request) (*Draft, error) {
 		err = k.keepReplaced(v, d)
 		d.warnOfMovedCopies()
 		d.keepCertificates(pairs, r.Absent)
+		d.keepLineFiles(r.Absent)
 	default:
 		d.source.base = current
 		err = unreadable
@@ -214,10 +234,7 @@ func (d *Draft) SetUses(plan *config.Plan) error {
 		if _, supplied := d.source.supplied[name]; supplied || had {
 			return nil
 		}
-		if d.source.base.Main == "" { // an apply
-			return fmt.Errorf("%s was not supplied as %s: your copy is outdated or missing, so put the current version in its place", name, use)
-		}
-		return fmt.Errorf("%s was not supplied as %s: supply it again, by adding %[1]s=FILE to the command", name, use)
+		return d.notSupplied(name, use)
 	}
 	for _, s := range plan.View.Services {
 		for _, page := range s.PageFiles() {
@@ -235,6 +252,14 @@ func (d *Draft) SetUses(plan *config.Plan) error {
 	}
 	d.Files.Passwords = plan.Local.PasswordUses
 	return nil
+}
+
+// notSupplied returns the error for a new use of a file that the request has not supplied.
+func (d *Draft) notSupplied(name, use string) error {
+	if d.source.base.Main == "" { // an apply
+		return fmt.Errorf("%s was not supplied as %s: your copy is outdated or missing, so put the current version in its place", name, use)
+	}
+	return fmt.Errorf("%s was not supplied as %s: supply it again, by adding %[1]s=FILE to the command", name, use)
 }
 
 // Changes returns a line for each file that the draft adds (+), removes (-) or changes (~).
@@ -287,7 +312,7 @@ func (o overlay) Read(name string, text bool) ([]byte, error) {
 		}
 	}
 	if o.base.Main == "" { // an apply
-		return nil, fmt.Errorf("%s: %w, and the current revision has no such certificate or key either", name, fs.ErrNotExist)
+		return nil, fmt.Errorf("%s: %w, and the current revision has no such file for that use either", name, fs.ErrNotExist)
 	}
 	return nil, fmt.Errorf("%s: %w in the revision: supply it by adding %[1]s=FILE to the command", name, fs.ErrNotExist)
 }

@@ -109,7 +109,7 @@ func (k *Keeper) keepReplaced(v *state.View, d *Draft) error {
 		case d.editable.has(from, name):
 			d.chooseEditable(from, name)
 		default:
-			if err := checkKeptUsers(name, local, from); err != nil {
+			if err := d.checkKeptUsers(name, local, from); err != nil {
 				return err
 			}
 			d.keep(from, name)

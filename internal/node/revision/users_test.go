@@ -23,7 +23,7 @@ func TestAChangeNamesTheUsersThatItAddsAndRemoves(t *testing.T) {
 		{"a page", "another page", "[]"},
 	} {
 		d := &Draft{current: with(c.from), Files: with(c.to)}
-		if d.tellOfUsers(false); fmt.Sprint(d.Notices) != c.want {
+		if d.tellOfEntries(false); fmt.Sprint(d.Notices) != c.want {
 			t.Errorf("%+v: got %v", c, d.Notices)
 		}
 	}
@@ -40,13 +40,14 @@ func TestAChangeNamesTheOwnersOfKeysAndNothingOfOtherFiles(t *testing.T) {
 		{"auth bearer file", first + second, second, "[hint: removed from the file file: ann]"},
 		{"auth bearer file", first, strings.Replace(first, "0", "1", 1), "[hint: another key in the file file: ann]"},
 		{"health_password_file file", first, second, "[]"},
-		{"path / deny if header Via in file", first, second, "[]"},
+		{"path / deny if header Via in file", "A\nb\n", "b\nc\n", "[hint: added to the file file: c hint: removed from the file file: a]"},
+		{"path / deny if header Via in file\npath /a auth bearer file", first, first + second, "[hint: added to the file file: bob]"},
 	} {
 		with := func(contents string) *state.Files {
 			return &state.Files{Main: "site", Texts: map[string][]byte{"site": []byte(c.line)}, Data: map[string][]byte{"file": []byte(contents)}}
 		}
 		d := &Draft{current: with(c.from), Files: with(c.to)}
-		d.tellOfUsers(false)
+		d.tellOfEntries(false)
 		if fmt.Sprint(d.Notices) != c.want {
 			t.Errorf("%+v: got %v", c, d.Notices)
 		}

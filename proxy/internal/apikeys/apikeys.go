@@ -43,17 +43,38 @@ func digestOf(key []byte) digest {
 func Parse(contents []byte) (*File, error) {
 	f := &File{names: map[digest]string{}}
 	for number, line := range plaintext.Entries(contents) {
-		if err := f.add(strings.Fields(line)); err != nil {
+		if err := f.add(wordsOf(line)); err != nil {
 			return nil, fmt.Errorf("line %d: %w", number, err)
 		}
 	}
 	return f, nil
 }
 
-func (f *File) add(words []string) error {
+// wordsOf returns the words of a line before its comment.
+func wordsOf(line string) []string {
+	words := strings.Fields(line)
 	if i := slices.IndexFunc(words, func(word string) bool { return word[0] == '#' }); i >= 0 {
-		words = words[:i]
+		return words[:i]
 	}
+	return words
+}
+
+// SplitLine returns the parts of a line without its locks, and does not check them. A part that the line
+// lacks is empty.
+func SplitLine(line string) (name, key string, locked bool) {
+	for _, word := range wordsOf(line) {
+		locked = locked || isLocked(word)
+		word = strings.TrimLeft(word, "!*")
+		if name == "" {
+			name = word
+		} else if key == "" {
+			key = word
+		}
+	}
+	return name, key, locked
+}
+
+func (f *File) add(words []string) error {
 	if slices.ContainsFunc(words, isLocked) {
 		return nil
 	}

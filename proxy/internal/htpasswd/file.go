@@ -65,15 +65,23 @@ var usableHash = sync.OnceValue(func() *regexp.Regexp {
 	}, "|") + `)$`)
 })
 
+// SplitLine returns the parts of a line, without checking them. The hash of a locked user is what follows
+// the lock, and may be empty.
+func SplitLine(line string) (name, hash string, locked bool) {
+	name, rest, _ := strings.Cut(line, ":")
+	field, _, _ := strings.Cut(rest, ":") // a comment may follow
+	hash = strings.TrimLeft(field, "!*")
+	return name, hash, hash != field
+}
+
 func (f *File) add(line string) error {
-	name, rest, found := strings.Cut(line, ":")
-	hash, _, _ := strings.Cut(rest, ":") // a comment may follow
+	name, hash, locked := SplitLine(line)
 	switch {
-	case !found || name == "" || len(name) > maxField || strings.ContainsFunc(name, unicode.IsControl):
+	case !strings.Contains(line, ":") || name == "" || len(name) > maxField || strings.ContainsFunc(name, unicode.IsControl):
 		return errors.New("expected NAME:HASH, as htpasswd writes it")
 	case f.users[name] != nil, f.locked[name]:
 		return errors.New("an earlier line has the same user: remove one")
-	case strings.HasPrefix(hash, "!"), strings.HasPrefix(hash, "*"):
+	case locked:
 		f.locked[name] = true
 		return nil
 	case !usableHash().MatchString(hash):

@@ -3,6 +3,7 @@
 package linefile
 
 import (
+	"pen/internal/base/plaintext"
 	"pen/proxy/internal/apikeys"
 	"pen/proxy/internal/htpasswd"
 	"pen/proxy/internal/textset"
@@ -52,6 +53,26 @@ func Parse(kind Kind, text []byte) (c *Contents, err error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// A Credential is a line of a file of users or keys.
+type Credential struct {
+	Name   string
+	Secret string // the hash of the password, or the key; empty if a lock has taken its place
+	Locked bool
+}
+
+// Credentials returns the lines of a file of Users or Keys, in their order. It does not check them.
+func Credentials(kind Kind, text []byte) (all []Credential) {
+	split := htpasswd.SplitLine
+	if kind == Keys {
+		split = apikeys.SplitLine
+	}
+	for _, line := range plaintext.Entries(text) {
+		name, secret, locked := split(line)
+		all = append(all, Credential{Name: name, Secret: secret, Locked: locked})
+	}
+	return all
 }
 
 // Entries returns the names of the users or keys, or the texts, sorted. The caller must not change them.
