@@ -7,7 +7,7 @@ import (
 
 // An automaton finds texts by the method of Aho and Corasick. Each state stands for the beginning of a text,
 // and state 0 for the empty one. States are numbered by that length, so the successors of one are adjacent.
-// It takes 13 bytes for each byte of its texts, and at most two steps for each byte of a value, on average.
+// It takes 9 bytes for each byte of its texts, and at most two steps for each byte of a value, on average.
 type automaton struct {
 	states  []node
 	labels  []byte     // by state: its last byte
@@ -15,15 +15,18 @@ type automaton struct {
 }
 
 type node struct {
-	successors int32 // the first of them
-	fallback   int32 // the longest other state with which this one ends
-	count      int16 // of the successors
-	matches    bool  // it ends with a whole text, and so needs no successors
+	successors int32 // the first of them; those of the next state follow the last
+	fallback   int32 // the longest other state with which this one ends, or matched
 }
+
+// matched marks a state that ends with a whole text. A search ends there, so it has no successors.
+const matched = -1
+
+func (a *automaton) matches(state int32) bool { return a.states[state].fallback == matched }
 
 // newAutomaton builds the automaton for sorted texts in lower case. There must be at least one.
 func newAutomaton(texts []string) *automaton {
-	most := 1
+	most := 2 // state 0, and the end of the successors
 	for _, text := range texts {
 		most += len(text)
 	}
@@ -35,8 +38,10 @@ func newAutomaton(texts []string) *automaton {
 		for _, texts := range level {
 			n := &a.states[state]
 			n.successors = int32(len(a.states))
-			n.matches = len(texts[0]) == length || a.states[n.fallback].matches
-			for len(texts) > 0 && !n.matches {
+			if len(texts[0]) == length || a.matches(n.fallback) {
+				n.fallback = matched
+			}
+			for len(texts) > 0 && n.fallback != matched {
 				label := texts[0][length]
 				end := sort.Search(len(texts), func(i int) bool { return texts[i][length] > label })
 				a.addSuccessor(state, label)
@@ -47,6 +52,7 @@ func newAutomaton(texts []string) *automaton {
 		}
 		level, deeper = deeper, level[:0]
 	}
+	a.states = append(a.states, node{successors: state})
 	return a
 }
 
@@ -58,7 +64,6 @@ func (a *automaton) addSuccessor(of int32, label byte) {
 	} else {
 		added.fallback = a.next(a.states[of].fallback, label)
 	}
-	a.states[of].count++
 	a.states = append(a.states, added)
 	a.labels = append(a.labels, label)
 }
@@ -67,7 +72,7 @@ func (a *automaton) addSuccessor(of int32, label byte) {
 func (a *automaton) next(state int32, c byte) int32 {
 	for state != 0 {
 		n := &a.states[state]
-		if i := bytes.IndexByte(a.labels[n.successors:][:n.count], c); i >= 0 {
+		if i := bytes.IndexByte(a.labels[n.successors:a.states[state+1].successors], c); i >= 0 {
 			return n.successors + int32(i)
 		}
 		state = n.fallback
@@ -79,12 +84,12 @@ func (a *automaton) next(state int32, c byte) int32 {
 func (a *automaton) occursIn(value []byte) bool {
 	state := int32(0)
 	for _, c := range value {
-		if a.states[state].matches {
+		if a.matches(state) {
 			return true
 		}
 		state = a.next(state, lower(c))
 	}
-	return a.states[state].matches
+	return a.matches(state)
 }
 
 // lower returns c, in lower case if it is an ASCII letter.

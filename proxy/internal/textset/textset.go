@@ -3,6 +3,7 @@
 package textset
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,6 +31,18 @@ func Of(text string) *Set { return build([]string{text}) }
 // Parse reads a file with a text on each line. It skips blank lines and those that begin with #, and
 // removes the blanks around a text and a comment after it. No error quotes the file.
 func Parse(contents []byte) (*Set, error) {
+	sum := sha256.Sum256(contents)
+	if s := inUse.get(sum); s != nil {
+		return s, nil
+	}
+	s, err := parse(contents)
+	if err == nil {
+		inUse.put(sum, s)
+	}
+	return s, err
+}
+
+func parse(contents []byte) (*Set, error) {
 	var texts []string
 	total := 0
 	for number, line := range plaintext.Entries(contents) {

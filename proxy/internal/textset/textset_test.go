@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"weak"
 )
 
 func parsed(t testing.TB, file string) *Set {
@@ -118,10 +119,24 @@ func TestMemoryIsInProportionToTheList(t *testing.T) {
 	file := largestList()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	parsed(t, file)
+	if _, err := parse([]byte(file)); err != nil {
+		t.Fatal(err)
+	}
 	runtime.ReadMemStats(&after)
 	if got := after.TotalAlloc - before.TotalAlloc; got > 40*maxTotalBytes {
 		t.Errorf("reading %d bytes allocates %d", len(file), got)
+	}
+}
+
+func TestOnlyTheSameFileSharesASetThatIsInUse(t *testing.T) {
+	s := parsed(t, "shared")
+	if parsed(t, "shared") != s || parsed(t, "shared\nmore") == s {
+		t.Error("got another Set for the same file, or the same for another")
+	}
+	unused := weak.Make(parsed(t, "unused"))
+	runtime.GC()
+	if unused.Value() != nil {
+		t.Error("a Set that nobody uses is kept")
 	}
 }
 
