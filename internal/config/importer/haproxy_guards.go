@@ -121,7 +121,8 @@ func (r *rule) headerGuards(q request) (guards []guard) {
 			r.report(missing, "`header` ignores letter case, so it also refuses other spellings of these texts")
 		}
 		for _, file := range t.header.files {
-			r.report(missing, "pen reads "+file+" too: keep it, or name a copy; unlike haproxy, pen ends a text at a word that begins with #")
+			r.report(missing, "pen reads "+file+" too: keep it, or name a copy; unlike haproxy, pen ends a text at a word that begins with #, "+
+				"and drops a final blank and the quotes around a text: write \"bot \" to keep that blank")
 		}
 	}
 	return guards
