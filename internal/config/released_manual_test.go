@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/txtar"
+
+	"pen/state"
 )
 
 // At a release, `go test -run ReleasedManual -record VERSION` stores each example of the manual with
@@ -40,59 +42,19 @@ func TestExamplesOfTheReleasedManualKeepTheirMeaning(t *testing.T) {
 	if *record != "" {
 		recordManual(t, dir, "testdata/manual-"+*record+".txtar")
 	}
-	manual, err := txtar.ParseFile("testdata/manual-1.9.0.txtar")
+	manual, err := txtar.ParseFile("testdata/manual-2.0.0.txtar")
 	if err != nil || len(manual.Files) < 200 {
 		t.Fatalf("got %v, want 200 examples at least", err)
 	}
 	for _, f := range manual.Files {
 		example, want, _ := strings.Cut(string(f.Data), outcomeMark)
-		got := outcomeOf(t, dir, example, isPart(f.Name))
-		equal(t, f.Name, withoutChangedDefaults(got), withoutChangedDefaults(want))
+		equal(t, f.Name, outcomeOf(t, dir, example), want)
 	}
 }
 
-// partialExamples are parts of a file, by page and number, that were recorded without a line that they need, or
-// beside one that they replace. Such a text is refused as a new one, and keeps its meaning as a stored one.
-var partialExamples = map[string]string{
-	"cluster.md":    "2 4",
-	"migration.md":  "2",
-	"monitoring.md": "7",
-	"protecting.md": "3",
-	"recipes.md":    "13",
-
-	"notes/access.md":     "7 9 10",
-	"notes/acme.md":       "10",
-	"notes/addresses.md":  "3",
-	"notes/balancing.md":  "3 10",
-	"notes/cluster.md":    "3",
-	"notes/forwarding.md": "6",
-	"notes/health.md":     "2 3 4 5 6 7 8 9 10 11 12 13 15",
-	"notes/http.md":       "2 3 5",
-	"notes/logs.md":       "3 4",
-	"notes/management.md": "7",
-	"notes/moves.md":      "3",
-	"notes/routes.md":     "7",
-	"notes/services.md":   "2",
-	"notes/tls.md":        "5 6 7 8 11 13 14",
-	"notes/tracking.md":   "2 3 4 5 6 7 8 9 10 11 12 14",
-}
-
-func isPart(name string) bool {
-	page, number, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(name, "docs/"), "internal/config/"), " ")
-	return slices.Contains(strings.Fields(partialExamples[page]), number)
-}
-
-// changedDefaults match the lines of `config` that come and go with the defaults which the changelog lists.
-var changedDefaults = regexp.MustCompile(`(?m)^(tracking 3600|on_down_after 30|drain_timeout 30|hash|health_all_down refuse|single_primary|resolve 5|http_errors|http_connect|` +
-	`http_forwarded trusted|header request set X-Real-IP \$client|header request remove (X-Forwarded-Host|Forwarded))\n`)
-
-func withoutChangedDefaults(settings string) string {
-	return strings.ReplaceAll(changedDefaults.ReplaceAllString(settings, ""), "\n\n", "\n")
-}
-
 // outcomeOf returns the verdict of `pen --check --offline` on a file, and its settings as `config` shows
-// them. A stored text is not refused for strict findings.
-func outcomeOf(t *testing.T, dir, text string, isStored bool) string {
+// them.
+func outcomeOf(t *testing.T, dir, text string) string {
 	t.Helper()
 	file := filepath.Join(dir, "pen.conf")
 	line, err := ParseArgs([]string{"--check", "--offline", "-F", file})
@@ -100,9 +62,6 @@ func outcomeOf(t *testing.T, dir, text string, isStored bool) string {
 		t.Fatal(err)
 	}
 	report := Checker{}.Check(t.Context(), line)
-	if isStored {
-		report = report.Lenient()
-	}
 	if !report.OK() {
 		return "refused\n"
 	}
@@ -114,8 +73,12 @@ func outcomeOf(t *testing.T, dir, text string, isStored bool) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	running, err := p.View.Preview(state.Command{Ops: []state.Op{state.SetLevel{Level: state.NewestLevel}}})
+	if err != nil {
+		t.Fatal(err)
+	}
 	var settings strings.Builder
-	if err := WriteBrief(&settings, p.View, p.Local); err != nil {
+	if err := WriteBrief(&settings, running, p.Local); err != nil {
 		t.Fatal(err)
 	}
 	return "accepted\n" + strings.NewReplacer(dir, "DIR", idlePrefix, "").Replace(settings.String())
@@ -133,10 +96,10 @@ func recordManual(t *testing.T, dir, to string) {
 					continue
 				}
 				seen = append(seen, example)
-				accepted := func(before string) bool { return outcomeOf(t, dir, before+example, false) != "refused\n" }
+				accepted := func(before string) bool { return outcomeOf(t, dir, before+example) != "refused\n" }
 				text := surroundings[max(0, slices.IndexFunc(surroundings, accepted))] + example
 				name := fmt.Sprint(strings.TrimPrefix(page, "../../"), " ", i+1)
-				manual.Files = append(manual.Files, txtar.File{Name: name, Data: []byte(text + outcomeMark + outcomeOf(t, dir, text, false))})
+				manual.Files = append(manual.Files, txtar.File{Name: name, Data: []byte(text + outcomeMark + outcomeOf(t, dir, text))})
 			}
 		}
 	}

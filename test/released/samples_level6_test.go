@@ -70,8 +70,11 @@ func (p *place) storeRevisions(n *lab.Node) {
 	p.reloadWith(services, false)
 	p.ask(n, "revisions", "drop")
 
-	services = withDNSChallenge + services + withStoredFiles + withRevocations + withPasswords + withGatewayPages
+	services = withDNSChallenge + services + withStoredFiles + withRevocations + withPasswords + withGatewayPages + withKeys
 	p.writeLevel7Files(n.Dir)
+	for name, text := range level12Files {
+		rig.WriteFile(p.t, n.Dir, name, text)
+	}
 	rig.WriteFile(p.t, n.Dir, "users", users)
 	p.reloadWith(services, true)
 	rig.WriteFile(p.t, n.Dir, "site.pem", certificate(p.t))

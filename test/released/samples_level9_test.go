@@ -8,5 +8,7 @@ var level9 = []string{
 	"service ftp health tcp NOOP 220", "service ftp discover localhost slots 2-3 family ipv4",
 	"service tunnel", "service tunnel route @nontls ftp",
 	"service shop route www.example.org/old api nocase strip /new", "service shop header request set X-Request-ID $request_id",
-	"service shop http_log_fields wrong_password user_agent referrer", "service api auth forward db /verify host Remote-User",
+	"service shop http_log_fields wrong_password user_agent referrer",
+	"service portal", "service portal http", "service portal server 0 address 10.0.1.3 port 80", "service portal listen 8082",
+	"service portal auth forward db /verify host Remote-User",
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,136 +17,9 @@ import (
 	"pen/test/rig"
 )
 
-// siteSample is a sample that 1.9.0 has made from configuration files. Its archive has the directory of each
-// node, with these files and the stored state. The first node's also has a backup and, without
-// stored_config, a file of `write`.
-type siteSample struct {
-	name    string
-	nodes   int    // 1 stands alone
-	stored  bool   // it has stored_config
-	edition string // empty: none
-	top     string // lines above the first service
-	faulty  bool   // it has lines that 1.9.0 accepts, and that a new site must not have
-}
-
-var sites = []siteSample{
-	{name: "alone-plain", nodes: 1},
-	{name: "alone-edition-2027", nodes: 1, edition: "2027"},
-	{name: "alone-stored-edition-2027.1", nodes: 1, stored: true, edition: "2027.1"},
-	{name: "alone-faulty", nodes: 1, faulty: true},
-	{name: "pair-plain", nodes: 2, top: "drain_timeout 0\n"},
-	{name: "pair-edition-2027.1", nodes: 2, edition: "2027.1"},
-	{name: "pair-stored-edition-2027", nodes: 2, stored: true, edition: "2027"},
-	{name: "pair-faulty", nodes: 2, faulty: true},
-	{name: "pair-stored-faulty", nodes: 2, stored: true, faulty: true},
-	{name: "pair-stored-faulty-edition-2027.1", nodes: 2, stored: true, edition: "2027.1", faulty: true},
-}
-
-// siteServices has a service for each case in which a default or an edition acts differently.
-const siteServices = `acl proxies permit 10.0.0.0/8
-service site
-listen 80
-http
-no hash
-divert method DELETE gone
-server 0 address 10.0.1.1 port 80
-server 1 address 10.0.1.2 port 80
-server 2 address 10.0.1.3 port 80
-service gone
-http
-respond 410
-service chosen
-listen 81
-tracking 3600
-on_down_after 4
-server 0 address 10.0.1.1 port 80
-service changed
-listen 82
-server 0 address 10.0.1.1 port 80
-service kept
-listen 83
-on_down keep
-server 0 address 10.0.1.1 port 80
-service primary
-listen 6379
-health redis primary
-server 0 address 10.0.1.1 port 6379
-service dns
-protocol udp
-listen 53
-server 0 address 10.0.1.1 port 53
-service behind
-listen 84
-http
-client_from X-Forwarded-For proxies
-server 0 address 10.0.1.1 port 80
-service bare
-listen 3128
-http
-server 0 address 10.0.1.1 port 80
-service empty
-listen 85
-http
-server 0 address 10.0.1.1 port 1
-`
-
-// siteCommands change a site after its files have been loaded.
-var siteCommands = []string{
-	"service changed tracking 7200", "service changed on_down_after 9",
-	"service added", "service added server 0 address 10.0.1.2 port 80", "service added listen 86",
-}
-
-// faultyServices has faults that 1.9.0 accepts with or without an edition.
-const faultyServices = `service opened
-listen 90
-acl office permit 192.0.2.0/24
-acl office deny 198.51.100.7
-client_acl office
-server 0 address 10.0.1.1 port 80
-service front
-listen 91
-http
-client_conn_max 20
-route * site
-divert method POST gone
-service silent
-listen 92
-http
-no http_errors
-no header request X-Forwarded-Host
-server 0 address 10.0.1.1 port 80
-service careless
-listen 93
-timeout 3
-timeout 4
-health tcp
-health_interval 2000
-server 0 address 10.0.1.1 port 80 prio 1
-server 1 address 10.0.1.2 port 80 prio 2
-`
-
-// These are the faults that 1.9.0 accepts only without an edition.
-const (
-	misplacedACL = "acl staff permit 192.0.2.0/24\nclient_acl staff\n"
-	idleCA       = "service clear\nlisten 94\nssl_servers_ca_file ca.pem\nserver 0 address 10.0.1.1 port 80\n"
-)
-
-// text returns the lines that all nodes of the site share.
-func (s siteSample) text() string {
-	switch {
-	case s.edition != "" && s.faulty:
-		return "edition " + s.edition + "\n" + s.top + siteServices + faultyServices
-	case s.edition != "":
-		return "edition " + s.edition + "\n" + s.top + siteServices
-	case s.faulty:
-		return s.top + misplacedACL + siteServices + faultyServices + idleCA
-	}
-	return s.top + siteServices
-}
-
 func (s siteSample) path() string { return filepath.Join("testdata", "site-"+s.name+".tar.gz") }
 
-// siteRecord is what 1.9.0 said of a site.
+// siteRecord is what the release said of a site.
 type siteRecord struct {
 	Config    string            // the reply to `config`
 	Revisions string            // the reply to `revisions`, with stored_config
@@ -162,30 +36,45 @@ func (s siteSample) statuses(p *place) map[string]string {
 	if s.faulty && s.edition == "" {
 		requests = append(requests, "GET 94")
 	}
+	if s.withheld {
+		requests = append(requests, "GET 88", "GET 89", "GET 3129", "CONNECT 3129")
+	}
+	if s.refused {
+		requests = append(requests, "GET 95", "GET 96", "GET 97", "GET 98", "GET 99")
+	}
 	all := map[string]string{}
 	for _, request := range requests {
-		method, port, _ := strings.Cut(request, " ")
-		// A failure is the status 000.
-		all[request], _ = p.RunClient(p.t.Context(), "curl", "-s", "-m", "5", "-o", os.DevNull, "-w", "%{http_code}", "-X", method, "http://"+lab.VIP.String()+":"+port)
+		all[request] = p.status(request)
 	}
 	return all
 }
 
-// write lets 1.9.0 run the site, and stores what it leaves.
-func (s siteSample) write(t *testing.T) {
-	p := newPlace(t, s.nodes, rig.LastRelease.Bin(t))
-	own := sharedLine.ReplaceAllString(p.config, "")
+// status returns the HTTP status for a request such as "GET 80". A failure is the status 000. options are
+// those of curl.
+func (p *place) status(request string, options ...string) string {
+	method, port, _ := strings.Cut(request, " ")
+	url := "http://" + lab.VIP.String() + ":" + port
+	curl := append([]string{"curl", "-s", "-m", "5", "-o", os.DevNull, "-w", "%{http_code}", "-X", method, url}, options...)
+	status, _ := p.RunClient(p.t.Context(), curl...)
+	return status
+}
+
+// start lets the release of p start the site without state, and returns the servers of some clients.
+func (s siteSample) start(p *place) (servers map[string]string) {
+	own, text := sharedLine.ReplaceAllString(p.config, ""), s.text()
 	for _, n := range p.Nodes {
-		rig.WriteFile(t, n.Dir, "ca.pem", certificate(t))
+		for name, content := range siteFiles(p.t) {
+			must(p.t, os.WriteFile(filepath.Join(n.Dir, name), []byte(content), 0o600))
+		}
 		if s.stored {
-			rig.WriteFile(t, n.Dir, "pen.cfg", own+"stored_config\n")
-			rig.WriteFile(t, n.Dir, "site.conf", s.text())
+			rig.WriteFile(p.t, n.Dir, "pen.cfg", own+"stored_config\n")
+			rig.WriteFile(p.t, n.Dir, "site.conf", text)
 		} else {
-			// The state has absolute paths. This one is the same on all nodes, and in every lab.
-			rig.WriteFile(t, n.Dir, "pen.cfg", own+strings.ReplaceAll(s.text(), "ca.pem", "/proc/self/cwd/ca.pem"))
+			// The state has absolute paths. These are the same on all nodes, and in every lab.
+			rig.WriteFile(p.t, n.Dir, "pen.cfg", own+fileName.ReplaceAllString(text, "/proc/self/cwd/$0"))
 		}
 	}
-	must(t, p.c.Start(p.Nodes...))
+	must(p.t, p.c.Start(p.Nodes...))
 	first := p.Nodes[0]
 	if s.nodes > 1 {
 		p.until(first, "conn_max auto", "cluster", "log") // the new cluster has risen to its level
@@ -194,9 +83,47 @@ func (s siteSample) write(t *testing.T) {
 		p.until(first, "", "pid")
 		p.ask(first, "apply", "site.conf")
 	}
-	said := siteRecord{Servers: map[string]string{}}
-	p.visit(said.Servers)
+	servers = map[string]string{}
+	p.visit(servers)
 	p.askAll(first, siteCommands)
+	return servers
+}
+
+// fileName matches the names of siteFiles.
+var fileName = regexp.MustCompile(`\w+\.(pem|keys|txt)\b`)
+
+// upgrade lets the release of p take over the site s.from, and returns the servers of its clients.
+func (s siteSample) upgrade(p *place) (servers map[string]string) {
+	said := unpack[siteRecord](p, siteNamed(s.from).path())
+	first := p.Nodes[0]
+	must(p.t, os.Remove(filepath.Join(first.Dir, "backup")))
+	must(p.t, p.c.Start(p.Nodes...))
+	p.awaitHolder()
+	if s.nodes > 1 {
+		p.awaitQuorum()
+	}
+	if !s.stored {
+		p.ask(first, "reload") // it brings a cluster the defaults that need no level
+	}
+	if s.risen {
+		p.until(first, "state level 12", "cluster", "level")
+	}
+	return said.Servers
+}
+
+// write lets the last release run the site, and stores what it leaves.
+func (s siteSample) write(t *testing.T) {
+	p := newPlace(t, s.nodes, rig.LastRelease.Bin(t))
+	first := p.Nodes[0]
+	var said siteRecord
+	if s.from == "" {
+		said.Servers = s.start(p)
+	} else {
+		said.Servers = s.upgrade(p)
+	}
+	if s.withheld {
+		p.until(first, "state failed", "service", "failing", "servers")
+	}
 	time.Sleep(3 * time.Second) // clients' visits are written
 	said.Statuses = s.statuses(p)
 	said.Config = p.ask(first, "config")
@@ -243,7 +170,7 @@ func eachSite(t *testing.T, f func(t *testing.T, s siteSample)) {
 	}
 }
 
-// A site of 1.9.0 starts with its own files, whatever faults they have, and takes its own backup.
+// A stored site starts with its own files, whatever faults they have, and takes its own backup.
 func TestSitesOpen(t *testing.T) {
 	eachSite(t, func(t *testing.T, s siteSample) {
 		p, said := s.unpack(t)
@@ -268,7 +195,7 @@ func TestSitesOpen(t *testing.T) {
 	})
 }
 
-// A file that `write` of 1.9.0 has generated starts a node without stored state, and `include` takes it.
+// A file that `write` of a release has generated starts a node without stored state, and `include` takes it.
 func TestWrittenFilesLoad(t *testing.T) {
 	eachSite(t, func(t *testing.T, s siteSample) {
 		if s.stored {
@@ -293,7 +220,7 @@ func TestWrittenFilesLoad(t *testing.T) {
 	})
 }
 
-// same compares the settings and the listeners' answers with those of 1.9.0.
+// same compares the settings and the listeners' answers with those of the release.
 func (s siteSample) same(p *place, said siteRecord) {
 	p.t.Helper()
 	p.hasConfig(said.Config, p.ask(p.Nodes[0], "config"))

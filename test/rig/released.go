@@ -29,7 +29,7 @@ type Release struct {
 const NewestLevel = int(state.NewestLevel)
 
 // LastRelease is the only release that tests build. Earlier ones are present as stored samples.
-var LastRelease = Release{Version: "1.9.0", Commit: "390a465d84a4a2db28a2bcf7422e0f0a1e152eb1", Level: 11}
+var LastRelease = Release{Version: "2.0.0", Commit: "55b195128bf498e34444a6785f5b746e25cbd84c", Level: 12}
 
 // Name is what the release calls itself in --version and in a cluster.
 func (r Release) Name() string { return r.Version + "+" + r.Commit[:7] }
