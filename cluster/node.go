@@ -55,10 +55,6 @@ type Config struct {
 	// AnswerQuery answers what other nodes ask with Query. It is called by several
 	// goroutines; nil: nothing is answered.
 	AnswerQuery func(ctx context.Context, what string) ([]byte, error)
-	// WithRaise returns further operations for the command that raises the state level above
-	// state.BaseLevel. After an error the level stays, and the leader tries again every minute. It may
-	// be nil.
-	WithRaise func() ([]state.Op, error)
 	// BeforeTransfer is called before this node transfers the leadership. Unless this node's disk is
 	// stuck, the successor will have whatever this function commits. It must return quickly, and may be
 	// nil. An error means that this attempt would reset connections that a later attempt might keep,

@@ -177,7 +177,7 @@ func (n *Node) buildParts() {
 	}
 	n.level = &levelRaiser{
 		store: n.store, mux: n.mux, replica: n.replica, leaders: n.leaders, peers: n.peers, peerList: list,
-		propose: n.Propose, withRaise: n.cfg.WithRaise, name: name, log: n.log,
+		propose: n.Propose, name: name, log: n.log,
 	}
 	n.Transfers = &Transfers{
 		core: core, self: n.Self, leaders: n.leaders, members: n.members, peers: n.peers, peerList: list,

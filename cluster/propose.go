@@ -82,7 +82,7 @@ var errStopping = userError{"this node is stopping", os.ErrClosed}
 func (n *Node) Propose(ctx context.Context, c state.Command) (state.Result, error) {
 	once := !c.OnlyVisits()
 	if once {
-		c = n.level.withBaseLevel(withRequestID(c))
+		c = n.level.withReplayLevel(withRequestID(c))
 	}
 	b, err := c.Append(nil)
 	if err != nil {

@@ -22,18 +22,19 @@ import (
 )
 
 func TestLevelThatAllKnow(t *testing.T) {
+	const base, newest = state.BaseLevel, state.NewestLevel
 	for _, c := range []struct {
 		name  string
 		all   []peerVersion
 		want  state.Level
 		waits []string
 	}{
-		{"alone", nil, 12, nil},
-		{"all new", []peerVersion{{name: "b", heard: true, knows: 12}, {name: "c", heard: true, knows: 13}}, 12, nil},
-		{"one old", []peerVersion{{name: "b", heard: true, knows: 12}, {name: "c", heard: true, knows: 11}}, 11, []string{"c knows up to 11"}},
-		{"one is away", []peerVersion{{name: "b", heard: false, knows: 12}}, 11, []string{"b is not heard of"}},
+		{"alone", nil, newest, nil},
+		{"all new", []peerVersion{{name: "b", heard: true, knows: newest}, {name: "c", heard: true, knows: newest + 1}}, newest, nil},
+		{"one old", []peerVersion{{name: "b", heard: true, knows: newest}, {name: "c", heard: true, knows: base}}, base, []string{fmt.Sprint("c knows up to ", base)}},
+		{"one is away", []peerVersion{{name: "b", heard: false, knows: newest}}, base, []string{"b is not heard of"}},
 	} {
-		got, waits := commonLevel(c.all, 12)
+		got, waits := commonLevel(c.all, newest)
 		if got != c.want || !slices.Equal(waits, c.waits) {
 			t.Errorf("%s: got %d %q, want %d %q", c.name, got, waits, c.want, c.waits)
 		}
@@ -59,14 +60,14 @@ func TestNodesOfOneNameAreDistinguished(t *testing.T) {
 	}
 }
 
-// proposeFirstSettings gives a cluster its first settings.
+// proposeFirstSettings gives a cluster its first settings, at the level of the previous release.
 func (c *testCluster) proposeFirstSettings(n *testNode) {
 	c.t.Helper()
 	seed, err := state.Command{}.Append(nil)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	r, err := n.Propose(c.t.Context(), state.Command{Ops: []state.Op{state.SetSeed{Seed: seed}}})
+	r, err := n.Propose(c.t.Context(), state.Command{Ops: []state.Op{state.SetLevel{Level: state.BaseLevel}, state.SetSeed{Seed: seed}}})
 	if err = errors.Join(err, r.Err); err != nil {
 		c.t.Fatal(err)
 	}
@@ -211,18 +212,21 @@ func TestLevelWaitsForTheOperator(t *testing.T) {
 	})
 }
 
-// The previous release would refuse the timestamp at a lower level, and with it the whole command.
+// Only the migration raises such a state to the level of the previous release.
 func TestFirstCommandRaisesAnOldState(t *testing.T) {
 	racedetector.BubbleOrSkip(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		n := c.nodes[c.form()]
 		must(t, n.store.Meta.Update(func(m *storage.NodeMeta) { m.LevelKnown = levelDelay })) // counted for an earlier level
-		for i, want := range [][]state.Op{{state.SetLevel{Level: state.BaseLevel}, permit(0).Ops[0]}, {permit(1).Ops[0]}} {
+		for i, want := range [][]state.Op{{state.SetLevel{Level: state.ReplayLevel}, permit(0).Ops[0]}, {permit(1).Ops[0]}} {
 			r, err := n.Propose(t.Context(), state.Command{Ops: append(permit(i).Ops, state.Timestamp{Wall: 1})})
 			must(t, errors.Join(err, r.Err))
 			if got := n.View().Changes()[i].Ops(); fmt.Sprint(got) != fmt.Sprint(want) {
 				t.Errorf("command %d: got %v, want %v", i, got, want)
 			}
+		}
+		if level, err := n.RaiseLevel(t.Context(), "operator"); level != state.ReplayLevel || err == nil {
+			t.Errorf("before the migration: got level %d and %v, want a refusal", level, err)
 		}
 		c.proposeFirstSettings(n)
 		time.Sleep(5 * time.Second)
@@ -246,25 +250,22 @@ func TestFailedRaiseIsRetriedAndLoggedOnce(t *testing.T) {
 				m.Level = uint32(state.BaseLevel)
 				m.LevelKnown = levelDelay
 			}))
-			n.level.withRaise = func() ([]state.Op, error) {
+			n.level.propose = func(ctx context.Context, c state.Command) (state.Result, error) {
 				if calls.Add(1) < 3 {
-					return nil, errors.New("the file is unreadable")
+					return state.Result{}, errors.New("the disk is full")
 				}
-				return permit(7).Ops, nil
+				return n.Propose(ctx, c)
 			}
 		}
 		n := c.nodes[c.form()]
 		c.proposeFirstSettings(n)
 		time.Sleep(raiseRetry * 3 / 2)
-		if got := strings.Count(log.String(), "the file is unreadable"); got != 1 || calls.Load() != 2 {
+		if got := strings.Count(log.String(), "the disk is full"); got != 1 || calls.Load() != 2 {
 			t.Errorf("got %d warnings for %d attempts, want 1 for 2", got, calls.Load())
 		}
 		time.Sleep(3 * raiseRetry)
-		if to, err := n.RaiseLevel(t.Context(), "operator"); to != state.NewestLevel || err != nil {
-			t.Errorf("at the newest level: got %d, %v", to, err)
-		}
-		if got := entries(n); len(got) != 1 || calls.Load() != 3 {
-			t.Errorf("got the entries %v after %d attempts, want one after 3", got, calls.Load())
+		if got := n.View().Level(); got != state.NewestLevel || calls.Load() != 3 {
+			t.Errorf("got level %d after %d attempts, want %d after 3", got, calls.Load(), state.NewestLevel)
 		}
 	})
 }

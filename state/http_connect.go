@@ -8,13 +8,13 @@ const (
 	ConnectUnset Connect = iota // no line has decided
 	ConnectOn
 	ConnectOff
-	// ConnectKept is what a bare service gets when the state rises to ConnectLevel. It tunnels until a
-	// line decides.
+	// ConnectKept is what the migration gives a bare service whose tunnels no line has asked for. It acts like
+	// ConnectUnset, but the previous release passes CONNECT on, so a site that goes back to it keeps working.
 	ConnectKept
 )
 
-// ConnectLevel is the state level that http_connect needs.
-const ConnectLevel Level = 12
+// IsDecided reports whether a line or a command has chosen the value.
+func (c Connect) IsDecided() bool { return c == ConnectOn || c == ConnectOff }
 
 // IsBareHTTP reports whether the service listens for HTTP, and nothing shows that it is a web site: it has
 // no certificate, route or divert, and not port 80.
@@ -26,19 +26,9 @@ func (s *Service) IsBareHTTP() bool {
 	return !isSite
 }
 
-// TunnelsUnasked reports whether the service passes on the CONNECT requests of its own listener although
-// no line says so, in a state of that level.
+// TunnelsUnasked reports whether the service passes on the CONNECT requests of its own listener without
+// http_connect, in a state of that level. It may be a classic -H, which gets the setting from the migration,
+// and the survivor of a pair cannot commit that.
 func (s *Service) TunnelsUnasked(l Level) bool {
-	return s.IsBareHTTP() && (s.HTTP.Connect == ConnectKept || l < ConnectLevel)
-}
-
-// KeepTunnels returns the operations that let the services of a state below ConnectLevel go on tunnelling
-// at that level.
-func (v *View) KeepTunnels() (ops []Op) {
-	for _, s := range v.Services {
-		if v.Level() < ConnectLevel && s.IsBareHTTP() && s.HTTP.Connect == ConnectUnset {
-			ops = append(ops, Set{Service: s.Name, Option: OptHTTPConnect, Value: Int(int(ConnectKept))})
-		}
-	}
-	return ops
+	return l < BaseLevel && s.Name == DefaultService && s.IsBareHTTP() && !s.HTTP.Connect.IsDecided()
 }

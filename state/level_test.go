@@ -186,11 +186,11 @@ func TestSetClients(t *testing.T) {
 }
 
 func TestOnlyNewSettingsNeedTheNewestLevel(t *testing.T) {
-	old := []Op{Set{"", OptTimeout, Int(7)}, SetBan{}, SetDivert{}}
+	old := []Op{Set{"", OptTimeout, Int(7)}, SetBan{}, SetDivert{}, Set{"", OptHTTPConnect, Int(1)}, SetRoute{Passthrough: true}}
 	if got := RequiredLevel(old); got != BaseLevel {
 		t.Errorf("operations of the previous release: got level %d, want %d", got, BaseLevel)
 	}
-	if got := RequiredLevel(append(old, Set{"", OptHTTPConnect, Int(1)})); got != ConnectLevel {
-		t.Errorf("with http_connect: got level %d, want %d", got, ConnectLevel)
+	if got := RequiredLevel(append(old, SetLevel{NewestLevel})); got != NewestLevel {
+		t.Errorf("with a rise: got level %d, want %d", got, NewestLevel)
 	}
 }

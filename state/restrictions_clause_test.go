@@ -86,18 +86,6 @@ func TestClausesThatExcludeEachOther(t *testing.T) {
 	}
 }
 
-func TestClausesAndKeysNeedTheirLevel(t *testing.T) {
-	for rule, want := range map[Restriction]Level{
-		{Kind: RestrictBasic, Value: "/users"}: BaseLevel,
-		{Kind: RestrictBearer, Value: "/keys"}: ClauseLevel,
-		{When: ifMethod("TRACE")}:              ClauseLevel,
-	} {
-		if got := RequiredLevel([]Op{SetRestriction{Rule: rule}}); got != want {
-			t.Errorf("%v: got level %d, want %d", rule, got, want)
-		}
-	}
-}
-
 func TestOnlyAListThatRefusesUnlistedClientsIsAnAllowList(t *testing.T) {
 	entry := func(permit bool, addr, mask string) ACLEntry {
 		return ACLEntry{Permit: permit, Addr: netip.MustParseAddr(addr), Mask: netip.MustParseAddr(mask)}

@@ -1,11 +1,8 @@
 package config
 
 import (
-	"fmt"
 	"strings"
 	"testing"
-
-	"pen/state"
 )
 
 const (
@@ -143,31 +140,6 @@ func TestTheBriefSettingsSayThatCAsOnlyCompleteTheChain(t *testing.T) {
 		var text strings.Builder
 		if err := WriteBrief(&text, p.View, p.Local); err != nil || !strings.Contains(text.String(), "\nssl_client_certificate off\n") {
 			t.Errorf("%s: got %q, %v, want the line in it", cas, text.String(), err)
-		}
-	}
-}
-
-// The last release stores such a target, and a holder of that release ignores its CAs.
-func TestATargetsOwnCAsAreAFaultBelowTheirLevel(t *testing.T) {
-	const text = tlsFront + "route admin.test admin; ssl_client_certificate require; ssl_ca_file /all" + adminTarget + ofStaff
-	const cluster = "cluster c; cluster_key /key; peers 10.0.0.11 10.0.0.12 10.0.0.13; "
-	for _, c := range []struct {
-		own   string
-		level state.Level
-		want  bool
-	}{
-		{cluster, state.BaseLevel, true},
-		{cluster, state.ByNameLevel, false},
-		{"", state.BaseLevel, false},
-	} {
-		p := planned(t, strings.ReplaceAll(c.own+text, "; ", "\n")+"\n")
-		view, err := p.View.Preview(state.Command{Ops: []state.Op{state.SetLevel{Level: c.level}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		faults := examineState(view, &p.Local, nil).findings.Strict()
-		if got := strings.Contains(fmt.Sprint(faults), "service admin: ssl_ca_file needs state level 12"); got != c.want {
-			t.Errorf("%q at level %d: got %v, want that fault: %t", c.own, c.level, faults, c.want)
 		}
 	}
 }

@@ -6,7 +6,6 @@ import "pen/state"
 var httpKeywords = []Keyword{
 	onOff(state.OptHTTP, "parse HTTP, and add the client's address and protocol to each request"),
 	notOriginal(onOff(state.OptHTTPReuse, "choose a server for each request, and share idle server connections among all clients")),
-	notOriginal(onOff(state.OptHTTPErrors, "no effect: a client always gets 503 or 502 if there is no server, or no response")),
 	{
 		Name: "http_connect", Kind: KindReplicated, Negatable: true, BareAllowed: true, PerService: true, NotOriginal: true,
 		Help: "the servers are forward proxies: pass CONNECT requests on to them",

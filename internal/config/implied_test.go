@@ -66,11 +66,11 @@ func TestTheClassicCommandLineGetsTheSameDefaults(t *testing.T) {
 	equal(t, "tracking, on_down_after and http_connect", []int{s.Tracking, s.OnDownAfter, int(s.HTTP.Connect)}, []int{0, 30, int(state.ConnectOn)})
 }
 
-// afterCommands returns the settings of a file at a state level, after these commands.
-func afterCommands(t *testing.T, file string, level state.Level, commands string) *state.View {
+// afterCommands returns the settings of a file after these commands.
+func afterCommands(t *testing.T, file, commands string) *state.View {
 	t.Helper()
 	p := planOf(t, file)
-	v, err := p.View.Preview(state.Command{Ops: append(p.BeyondLevel(level), state.SetLevel{Level: level})})
+	v, err := p.View.Preview(state.Command{Ops: []state.Op{state.SetLevel{Level: state.NewestLevel}}})
 	for text := range strings.SplitSeq(commands, "; ") {
 		if err != nil {
 			break
@@ -102,7 +102,7 @@ func TestDefaultsFollowCommands(t *testing.T) {
 		{site, "on_down_after 4; timeout 9", 4},
 		{site + "on_down_after 30", "health redis primary", 30},
 	} {
-		got := afterCommands(t, c.file, state.BaseLevel, c.commands).Service(state.DefaultService).OnDownAfter
+		got := afterCommands(t, c.file, c.commands).Service(state.DefaultService).OnDownAfter
 		equal(t, c.file+", then "+c.commands, got, c.want)
 	}
 }
@@ -110,17 +110,15 @@ func TestDefaultsFollowCommands(t *testing.T) {
 func TestTunnelsFollowCommands(t *testing.T) {
 	const classic = "listen 3128; server 0 address 10.0.0.1 port 3128"
 	for _, c := range []struct {
-		level    state.Level
 		commands string
 		want     state.Connect
 	}{
-		{state.NewestLevel, "http", state.ConnectOn},
-		{state.BaseLevel, "http", state.ConnectUnset},
-		{state.NewestLevel, "http; server 0 state maint", state.ConnectOn},
-		{state.NewestLevel, "http; ssl_certificate a.pem", state.ConnectUnset},
-		{state.NewestLevel, "no http_connect; http", state.ConnectOff},
+		{"http", state.ConnectOn},
+		{"http; server 0 state maint", state.ConnectOn},
+		{"http; ssl_certificate a.pem", state.ConnectUnset},
+		{"no http_connect; http", state.ConnectOff},
 	} {
-		equal(t, c.commands, afterCommands(t, classic, c.level, c.commands).Service(state.DefaultService).HTTP.Connect, c.want)
+		equal(t, c.commands, afterCommands(t, classic, c.commands).Service(state.DefaultService).HTTP.Connect, c.want)
 	}
 }
 
@@ -139,7 +137,7 @@ func TestAnIncludedFileLeavesChosenValuesAlone(t *testing.T) {
 func TestASavedFileKeepsWhatDiffersFromTheImpliedLines(t *testing.T) {
 	const file = "vip 10.0.0.9/24; listen 3128; http; server 0 10.0.0.1:3128"
 	for _, commands := range []string{"timeout 3", "on_down_after 4; drain_timeout 0", "http_connect", "health redis primary", "health redis primary; no single_primary; health_all_down serve"} {
-		saved := afterCommands(t, file, state.NewestLevel, commands)
+		saved := afterCommands(t, file, commands)
 		var text bytes.Buffer
 		local := planOf(t, file).Local
 		if err := Write(&text, saved, local, time.Now()); err != nil {
@@ -150,7 +148,7 @@ func TestASavedFileKeepsWhatDiffersFromTheImpliedLines(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		changed := afterCommands(t, file, state.NewestLevel, "on_down_after 9; drain_timeout 9; http_connect")
+		changed := afterCommands(t, file, "on_down_after 9; drain_timeout 9; http_connect")
 		included, err := Planner{View: changed, Local: local, Running: true}.Plan(t.Context(), complete)
 		if err != nil {
 			t.Fatal(err)
@@ -166,7 +164,7 @@ func TestASavedFileKeepsWhatDiffersFromTheImpliedLines(t *testing.T) {
 
 func TestASavedFileKeepsItsNumberedLists(t *testing.T) {
 	const file = "acl 1 deny 10.0.2.9; listen 80; client_acl 1; server 0 10.0.0.1:80"
-	saved, local := afterCommands(t, file, state.NewestLevel, "acl 2 permit 10.0.0.0/8"), planOf(t, file).Local
+	saved, local := afterCommands(t, file, "acl 2 permit 10.0.0.0/8"), planOf(t, file).Local
 	var text bytes.Buffer
 	if err := Write(&text, saved, local, time.Now()); err != nil {
 		t.Fatal(err)
@@ -175,7 +173,7 @@ func TestASavedFileKeepsItsNumberedLists(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	changed := afterCommands(t, file, state.NewestLevel, "acl 1 deny 10.0.2.10; acl 3 deny 10.0.0.1")
+	changed := afterCommands(t, file, "acl 1 deny 10.0.2.10; acl 3 deny 10.0.0.1")
 	reloaded, err := Planner{View: changed, Local: local, Rebuild: true}.Plan(t.Context(), complete)
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,8 @@ func ReferencePages() map[string]string {
 	pages := map[string]string{}
 	for _, t := range topics() {
 		var b strings.Builder
-		fmt.Fprintf(&b, "<!-- Generated from internal/config/notes. -->\n\n# [Reference](README.md): %s\n%s", t.title, paragraphs(t.intro))
+		intro := strings.ReplaceAll(paragraphs(t.intro), "\n### ", "\n## ") // in the notes, that level is for keywords
+		fmt.Fprintf(&b, "<!-- Generated from internal/config/notes. -->\n\n# [Reference](README.md): %s\n%s", t.title, intro)
 		for _, n := range t.notes {
 			k := n.keyword()
 			fmt.Fprintf(&b, "\n## %s\n\n%s\n```text\n%s```\n%s",

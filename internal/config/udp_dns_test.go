@@ -38,7 +38,7 @@ func TestDNSIsDetectedOnPort53UnlessALineDecides(t *testing.T) {
 		{dnsSite + "listen 5353; no udp_dns", "listen 53", "off"},
 	} {
 		what := c.file + ", then " + c.commands
-		saved := afterCommands(t, c.file, state.NewestLevel, c.commands)
+		saved := afterCommands(t, c.file, c.commands)
 		equal(t, what, dnsModeOf(saved), c.want)
 
 		statements := savedStatements(t, saved, c.file)
@@ -48,7 +48,7 @@ func TestDNSIsDetectedOnPort53UnlessALineDecides(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, change := range []string{"udp_dns", "no udp_dns"} {
-			changed := afterCommands(t, c.file, state.NewestLevel, change)
+			changed := afterCommands(t, c.file, change)
 			included, err := Planner{View: changed, Local: planOf(t, c.file).Local, Running: true}.Plan(t.Context(), complete)
 			if err != nil {
 				t.Fatal(err)
@@ -65,17 +65,4 @@ func savedStatements(t *testing.T, v *state.View, file string) []Statement {
 		t.Fatal(err)
 	}
 	return read(t, text.String())
-}
-
-func TestThePreviousLevelNeitherDetectsDNSNorOptsOut(t *testing.T) {
-	v := afterCommands(t, dnsSite, state.BaseLevel, "blacklist 9")
-	equal(t, "running", dnsModeOf(v), "off")
-	equal(t, "its saved file", dnsModeOf(plan(t, savedStatements(t, v, dnsSite)).View), "detect")
-	for _, line := range []string{"udp_dns", "no udp_dns"} {
-		s, _ := ParseControl(line)
-		ops, err := Planner{View: v}.Ops(t.Context(), s)
-		if err != nil || state.RequiredLevel(ops) != state.BaseLevel {
-			t.Errorf("%s: got %v and %v, want operations of level %d", line, ops, err, state.BaseLevel)
-		}
-	}
 }

@@ -213,7 +213,7 @@ func (f *fileSettings) faults() commands.Faults {
 			found.Lines[i] = secrets.HideFinding(line)
 		}
 		if lines, err := f.sharedLines(now.View); err == nil {
-			found.Undecided = lines.LackingSinglePrimary(now.View, f.local.Load())
+			found.Withheld = lines.LackingHealthDefaults(now.View, f.local.Load())
 		}
 		found.Unmerged = len(now.View.Seed) > 0 && key.own.withheldEdit(now) != nil
 		return found, nil

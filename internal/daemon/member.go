@@ -50,6 +50,8 @@ type member struct {
 	wake          func() // triggers the daemon's reconcile
 	updateSystemd func() // triggers a new status for systemd
 
+	partnerHasForced func(context.Context) bool // see commands.Handler.PartnerHasForced
+
 	revisions *revision.Keeper
 	upgrader  *upgrader
 	proxy     *proxy.Proxy
@@ -156,6 +158,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 	if err != nil {
 		return nil, nil, err
 	}
+	m.partnerHasForced = func(ctx context.Context) bool { return d.commands.PartnerHasForced(ctx) }
 	c := cluster.Config{
 		Name:             local.Cluster,
 		Key:              key,
@@ -174,7 +177,6 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 			return m.beforeTransfer(ctx, successor, d.commands)
 		},
 		AfterTransfer: m.afterTransfer,
-		WithRaise:     m.withRaise,
 		CannotFound:   d.file.newStateRefusal(),
 		Salvage:       d.revisions.Salvage,
 		Network:       d.host.Cluster,

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 
+	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/internal/node/dns"
 	"pen/internal/node/reload"
@@ -32,6 +33,9 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check,
 	if err != nil {
 		return nil, err
 	}
+	if kept, err = d.keepWithheld(ctx, kept, now); err != nil {
+		return nil, err
+	}
 	changes := config.Differences(now, kept)
 	if len(changes) == 0 || check {
 		return changes, nil
@@ -42,4 +46,22 @@ func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check,
 	}
 	ops := append([]state.Op{state.IfSeed{Sum: now.SeedSum()}}, state.Merge(now, kept, now)...)
 	return changes, d.Change(ctx, by, append(ops, remember), func(*config.Local) {}, forced)
+}
+
+// keepWithheld returns the settings want without the defaults that would stop a site of now, and warns of each.
+func (d *daemon) keepWithheld(ctx context.Context, want, now *state.View) (*state.View, error) {
+	lines, err := d.file.sharedLines(now)
+	if err != nil {
+		lines = config.MentionedIn(nil) // an unreadable revision must not block the way back to its settings
+	}
+	kept, err := want.Preview(state.Command{Ops: reload.State{View: now}.KeepWithheld(want, lines, d.local.Load())})
+	if err != nil {
+		return nil, err
+	}
+	for _, x := range config.Differences(want, kept) {
+		if !x.Second {
+			notice.Warn(ctx, "the default `%s` is left out, since it could stop the site; see penctl doctor", x.Line)
+		}
+	}
+	return kept, nil
 }

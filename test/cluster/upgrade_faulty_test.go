@@ -14,16 +14,13 @@ import (
 	"pen/test/rig"
 )
 
-// misplacedACL is accepted by the last release without an edition, and refused in new text. Its list does
-// not admit the lab's clients, so they are served only while the line keeps its stored meaning.
-const misplacedACL = "acl staff permit 192.0.2.0/24\nclient_acl staff\n"
+// A line with refusedPath is accepted by the last release, and refused in new text.
+const (
+	refusedPath = "/admin/.*"
+	refusedLine = "path " + refusedPath + " deny\n"
+)
 
-var faultySites = []releasedSite{
-	{nodes: 1, top: misplacedACL},
-	{nodes: 1, stored: true, top: misplacedACL},
-	{nodes: 3, top: misplacedACL},
-	{nodes: 3, stored: true, top: misplacedACL},
-}
+var faultySites = []releasedSite{{nodes: 1}, {nodes: 1, stored: true}, {nodes: 3}, {nodes: 3, stored: true}}
 
 // A refused line never stops a site that has stored it. An edit of its text is not merged, not even by a
 // restart, until the line is gone.
@@ -32,23 +29,23 @@ func TestSiteWithARefusedLineSurvives(t *testing.T) {
 	t.Parallel()
 	for _, site := range faultySites {
 		t.Run(site.String(), func(t *testing.T) {
-			site.more = "timeout 7\n"
+			site.more = refusedLine + "timeout 7\n"
 			s := site.begin(t)
 			first := s.Nodes[0]
 			for _, n := range s.Nodes {
 				s.exchange(t, n, rig.Bin(t))
 			}
-			s.awaitReply(t, first, "client_acl", "doctor")
+			s.awaitReply(t, first, refusedPath, "doctor")
 			s.ask(t, first, "reload") // the text is unchanged
 
-			site.more = "timeout 17\n"
+			site.more = refusedLine + "timeout 17\n"
 			site.write(s)
-			s.refuses(t, first, strings.Join(site.load(), " "), site.file()+":", "client_acl")
+			s.refuses(t, first, strings.Join(site.load(), " "), site.file()+":", refusedPath)
 			s.crashAll(t)
 			s.serves(t)
 			s.hasSettings(t, "service site timeout 7")
 			for _, n := range s.Nodes {
-				s.awaitReply(t, n, "client_acl", "doctor")
+				s.awaitReply(t, n, refusedPath, "doctor")
 				if !site.stored { // a start does not read site.conf
 					s.awaitReply(t, n, notMerged, "doctor")
 				}
@@ -59,14 +56,14 @@ func TestSiteWithARefusedLineSurvives(t *testing.T) {
 				s.hasSettings(t, "service site timeout 7")
 			}
 
-			site.top = ""
+			site.more = "timeout 17\n"
 			site.write(s)
 			for _, n := range s.Nodes {
 				s.ask(t, n, site.load()...)
 			}
 			s.hasSettings(t, "service site timeout 17")
 			for _, n := range s.Nodes {
-				s.awaitDoctorWithout(t, n, "client_acl", notMerged)
+				s.awaitDoctorWithout(t, n, refusedPath, notMerged)
 			}
 		})
 	}
@@ -124,14 +121,15 @@ func TestNewSiteWithARefusedLineIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, site := range faultySites {
 		t.Run(site.String(), func(t *testing.T) {
+			site.more = refusedLine
 			s := site.prepare(t)
 			if site.stored {
 				must(t, s.Start(s.Nodes...))
 				s.awaitReply(t, s.Nodes[0], "no revision", "revisions")
-				s.refuses(t, s.Nodes[0], "apply site.conf", "site.conf:2:", "client_acl")
+				s.refuses(t, s.Nodes[0], "apply site.conf", "site.conf:", refusedPath)
 			} else {
-				s.startsInVain(t, "client_acl")
-				s.startsInVain(t, "client_acl")
+				s.startsInVain(t, refusedPath)
+				s.startsInVain(t, refusedPath)
 			}
 			if server, _, err := s.Fetch(0); err == nil {
 				t.Errorf("a client is served by %s", server)

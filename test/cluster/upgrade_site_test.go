@@ -17,22 +17,15 @@ import (
 type releasedSite struct {
 	nodes   int    // 1 stands alone
 	stored  bool   // it has stored_config
-	edition bool   // its text begins with `edition 2027.1`
-	top     string // lines above the first service
 	more    string // lines below those of "site"
 }
 
 func (r releasedSite) String() string {
 	name := []string{1: "standalone", 2: "pair", 3: "three nodes"}[r.nodes]
 	if r.stored {
-		name += " with stored_config"
-	} else {
-		name += " with files"
+		return name + " with stored_config"
 	}
-	if r.edition {
-		name += " and an edition"
-	}
-	return name
+	return name + " with files"
 }
 
 // prepare builds the lab and writes the files, for this checkout.
@@ -55,10 +48,7 @@ func (r releasedSite) write(s *suite) {
 	case 2:
 		own += "gateway 10.0.0.100\n"
 	}
-	shared := r.top + "service site\nhttp\nno hash\nlisten " + servers + r.more
-	if r.edition {
-		shared = "edition 2027.1\n" + shared
-	}
+	shared := "service site\nhttp\nno hash\nlisten " + servers + r.more
 	for _, n := range s.Nodes {
 		if r.stored {
 			rig.WriteFile(s.t, n.Dir, "pen.cfg", own+"stored_config\n")

@@ -44,13 +44,9 @@ func TestRollingUpgrade(t *testing.T) {
 		gate bool // the gate runs it too
 	}{
 		{releasedSite{nodes: 3}, holderFirst, true},
-		{releasedSite{nodes: 3, edition: true}, holderLast, false},
 		{releasedSite{nodes: 3, stored: true}, holderLast, false},
-		{releasedSite{nodes: 3, stored: true, edition: true}, holderFirst, false},
 		{releasedSite{nodes: 2}, holderLast, false},
-		{releasedSite{nodes: 2, edition: true}, holderFirst, false},
-		{releasedSite{nodes: 2, stored: true}, holderFirst, false},
-		{releasedSite{nodes: 2, stored: true, edition: true}, holderLast, true},
+		{releasedSite{nodes: 2, stored: true}, holderFirst, true},
 	} {
 		t.Run(c.site.String(), func(t *testing.T) {
 			if !c.gate {

@@ -153,12 +153,18 @@ func (s siteSample) unpack(t *testing.T) (*place, siteRecord) {
 	t.Helper()
 	p := newPlace(t, s.nodes, rig.Bin(t))
 	p.hasEdition = s.edition != ""
+	p.hasKeptTunnels = s.risen
 	return p, unpack[siteRecord](p, s.path())
 }
 
-// eachSite runs f as a parallel subtest for each site.
-func eachSite(t *testing.T, f func(t *testing.T, s siteSample)) {
+func anySite(siteSample) bool { return true }
+
+// eachSite runs f as a parallel subtest for each of the chosen sites.
+func eachSite(t *testing.T, isChosen func(siteSample) bool, f func(t *testing.T, s siteSample)) {
 	for _, s := range sites {
+		if !isChosen(s) {
+			continue
+		}
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			rig.NeedRoot(t)
@@ -172,14 +178,11 @@ func eachSite(t *testing.T, f func(t *testing.T, s siteSample)) {
 
 // A stored site starts with its own files, whatever faults they have, and takes its own backup.
 func TestSitesOpen(t *testing.T) {
-	eachSite(t, func(t *testing.T, s siteSample) {
+	eachSite(t, anySite, func(t *testing.T, s siteSample) {
 		p, said := s.unpack(t)
 		must(t, p.c.Start(p.Nodes...))
 		first := p.Nodes[0]
-		p.awaitHolder()
-		if len(p.Nodes) == 1 { // its DNS service makes it rise by itself, a moment after its start
-			p.raiseLevel()
-		}
+		s.awaitMigration(p)
 		s.same(p, said)
 		p.hasClients(said.Servers)
 		if s.stored {
@@ -197,10 +200,9 @@ func TestSitesOpen(t *testing.T) {
 
 // A file that `write` of a release has generated starts a node without stored state, and `include` takes it.
 func TestWrittenFilesLoad(t *testing.T) {
-	eachSite(t, func(t *testing.T, s siteSample) {
-		if s.stored {
-			return
-		}
+	// Without stored state, nothing withholds a default that the file does not mention.
+	isWhole := func(s siteSample) bool { return !s.stored && (!s.withheld || s.from != "") }
+	eachSite(t, isWhole, func(t *testing.T, s siteSample) {
 		p, said := s.unpack(t)
 		first := p.Nodes[0]
 		written, err := os.ReadFile(filepath.Join(first.Dir, "written.cfg"))

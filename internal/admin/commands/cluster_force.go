@@ -1,9 +1,12 @@
 package commands
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"strings"
 
+	"pen/internal/admin/facts"
 	"pen/internal/config"
 )
 
@@ -35,4 +38,16 @@ func forcedCommand(line string) (command string, force bool) {
 		return line, false
 	}
 	return rest, true
+}
+
+// PartnerHasForced reports whether this node is one of a pair whose other node has forced changes that are not
+// committed yet, or does not answer.
+func (h *Handler) PartnerHasForced(ctx context.Context) bool {
+	c := h.clusterStatus()
+	if c.Voters != 2 {
+		return false
+	}
+	answers := askOthers[[]facts.Problem](ctx, h, c, askProblems)
+	isForced := func(p facts.Problem) bool { return p.Kind == facts.ForcedChanges }
+	return len(answers) == 0 || slices.ContainsFunc(slices.Concat(answers...), isForced)
 }

@@ -23,6 +23,7 @@ func (h *Handler) examine(ctx context.Context, r request) error {
 	report.Notes = slices.Concat(
 		report.Notes,
 		primaryNotes(n.Services, h.State.View(), h.Local()),
+		h.withheldNotes(),
 		serviceNotes(n.Services, h.State.View()),
 	)
 	if h.Local().ReliesOnOneGateway() {

@@ -5,6 +5,8 @@ import (
 
 	"pen/internal/admin/facts"
 	"pen/internal/config"
+	"pen/internal/node/reload"
+	"pen/state"
 )
 
 // Faults are what `pen --check` would refuse in the configuration of a running site.
@@ -18,8 +20,8 @@ type Faults struct {
 	// NoCountries is set while a list denies countries, and this node has no database.
 	NoCountries bool
 
-	// Undecided are the services that lack the single_primary of their check, although no line says so.
-	Undecided []string
+	// Withheld are the defaults of health checks that services lack, although no line says so.
+	Withheld []state.Set
 }
 
 // faultProblems reports the faults of the configuration.
@@ -53,12 +55,39 @@ func (h *Handler) faultProblems() (all []facts.Problem) {
 			Fix: "install the database; pen reads it as soon as it is there",
 		})
 	}
-	for _, name := range found.Undecided {
+	for _, set := range found.Withheld {
+		if set.Option != state.OptSinglePrimary {
+			continue
+		}
 		all = append(all, facts.Problem{
-			Kind: facts.TwoPrimaries, Service: name, Text: "service " + name + " checks for a primary, but several servers may get writes",
-			Why: "it lacks single_primary, which an upgrade withholds unless exactly one server passes",
+			Kind: facts.TwoPrimaries, Service: set.Service, Text: "service " + set.Service + " checks for a primary, but several servers may get writes",
+			Why: h.whyWithheld("single_primary", set),
 			Fix: "write `single_primary`, or `no single_primary` if the servers are poolers of one database",
 		})
 	}
 	return all
+}
+
+// withheldNotes names the services that lack `health_all_down refuse`. That is no problem, since it may be
+// what a command has asked for.
+func (h *Handler) withheldNotes() (all []string) {
+	if h.Faults == nil {
+		return nil
+	}
+	for _, set := range h.Faults().Withheld {
+		if set.Option == state.OptHealthAllDown {
+			why := h.whyWithheld("health_all_down refuse", set)
+			all = append(all, set.Service+": "+why+"; write that line, or `health_all_down serve` to keep the present value")
+		}
+	}
+	return all
+}
+
+// whyWithheld says that a service lacks the default with that line, and what the default would do now.
+func (h *Handler) whyWithheld(line string, set state.Set) string {
+	lacks := "it lacks the default `" + line + "` since an upgrade or a command"
+	if harm := (reload.State{View: h.State.View()}).HarmOf(set); harm != "" {
+		return lacks + ", and the default could stop it: " + harm
+	}
+	return lacks + ", although the default would refuse no client now"
 }

@@ -14,17 +14,13 @@ func sameEndpoint(a, b *state.Server) bool {
 	return a.Host != "" && a.Host == b.Host && a.Port == b.Port
 }
 
-// GoingBack returns the earlier settings want, with what going back to them must not end in have: the `state`
-// of a server that is being worked on, and the tunnels that a service keeps until a line decides.
+// GoingBack returns the earlier settings want, with the `state` of each server that is being worked on in have.
 func GoingBack(want, have *state.View) (*state.View, error) {
 	var ops []state.Op
 	for _, s := range want.Services {
 		running := have.Service(s.Name)
 		if running == nil {
 			continue
-		}
-		if running.HTTP.Connect == state.ConnectKept && s.HTTP.Connect == state.ConnectUnset {
-			ops = append(ops, state.Set{Service: s.Name, Option: state.OptHTTPConnect, Value: running.Get(state.OptHTTPConnect)})
 		}
 		for _, was := range running.Servers {
 			if was.State == state.Ready {
