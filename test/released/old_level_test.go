@@ -16,14 +16,13 @@ import (
 // A cluster of the last release may still be at the level of the release before. It goes to this checkout node
 // by node, back, and forth again, with one holder and with its clients at their servers.
 func TestClusterBelowTheLastLevelUpgrades(t *testing.T) {
-	rig.Slow(t)
+	rig.Long(t, rig.WatchesClients)
 	rig.NeedRoot(t)
 	old := rig.LastRelease.Bin(t)
 	for name, isHolderFirst := range map[string]bool{
 		"pair-withheld": true, "pair-stored-withheld": false, "three-withheld": false, "three-stored-withheld": true,
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			s := siteNamed(name)
 			p, said := s.unpack(t)
 			for _, n := range p.Nodes {
@@ -103,9 +102,13 @@ func (p *place) inOrder(isHolderFirst bool) []*lab.Node {
 	return append(others, holder)
 }
 
+// stop ends a node in good order, which includes the drain of a holder.
 func (p *place) stop(n *lab.Node) {
+	p.t.Helper()
 	p.c.Pen(n).Signal(syscall.SIGTERM)
-	p.c.Pen(n).Wait(rig.Patience)
+	if status, ended := p.c.Pen(n).Wait(6 * rig.Patience); !ended || status != 0 {
+		p.t.Fatalf("%s: ended %t with status %d, want 0:\n%s", n.Name, ended, status, p.c.Pen(n).Log())
+	}
 }
 
 // exchange restarts a node with the programs in bin.
