@@ -61,10 +61,10 @@ func (p *Proxy) startsImpaired() bool { return p.opts.StartImpaired && p.base ==
 //
 // It uses the listeners that Prepare opened, opens any others, and only then closes those that are no
 // longer needed. A service whose new listeners cannot all be opened keeps its old ones, which the
-// error reports; everything else is still applied. Relayed TCP connections and pending requests
-// continue, even those of a removed service, unless their client is now banned or revoked, or their
-// virtual address is removed. Timeouts and `on_down` still apply to them. For further requests see
-// arrival. After Drain no listener is opened.
+// error reports; everything else is still applied. Open connections and forwarded requests continue,
+// even those of a removed service, unless their client is now banned or revoked, or their virtual address
+// is removed. Timeouts and `on_down` still apply to them. For further requests see arrival, and for
+// clients that wait see decideAgain. After Drain no listener is opened.
 func (p *Proxy) Configure(view *state.View, local Local) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,6 +89,7 @@ type change struct {
 	frontends  map[string]*frontend
 	removed    []*frontend
 	ofSettings bool // services or access lists change, beyond server failures, bans or ACME data
+	ofAccess   bool // the change begins a new edition
 
 	listeners   map[listenAddr]*listener // the listeners of both the old and the new configuration
 	used        map[*listener]*frontend
@@ -134,8 +135,10 @@ func (p *Proxy) build(view *state.View, local Local) (*change, error) {
 		c.used, err = p.assignListeners(view, c.frontends, c.listeners)
 		errs = append(errs, err)
 	}
-	c.ofSettings = len(c.removed) > 0 ||
-		!p.acls.SameEntries(oldLists) ||
+	c.ofAccess = !p.acls.SameEntries(oldLists) ||
+		slices.ContainsFunc(c.services, func(b *builtService) bool { return b.ofAccess })
+	c.ofSettings = c.ofAccess ||
+		len(c.removed) > 0 ||
 		slices.ContainsFunc(c.services, (*builtService).changesSettings)
 	return c, errors.Join(errs...)
 }
@@ -150,6 +153,7 @@ func (p *Proxy) publish(c *change) {
 		f.openListeners.Store(nil)
 		f.endTerms()
 	}
+	p.engine.publishEdition(c)
 	linkFollowed(c.frontends)
 	p.health.Allow(p.files.local.Programs, p.files.logins)
 	p.frontends.Store(new(c.frontends))
@@ -177,6 +181,11 @@ func (p *Proxy) finish(c *change) {
 		}
 	}
 	p.health.Update()
+	if c.ofAccess {
+		for _, l := range p.engine.runningLoops() {
+			l.post((*loop).decideQueuedAgain)
+		}
+	}
 	for _, f := range c.removed {
 		if f.stop != nil {
 			f.stop()

@@ -76,6 +76,7 @@ func (l *loop) sendLastAnswer(c *conn, response ownResponse, to http1.Request) {
 	if clientHalf.pending != nil {
 		l.dropPending(clientHalf) // request data that was not sent to a server
 	}
+	l.settleRequest(h)
 	c.phase = phaseLastAnswer
 	c.lastActive = l.tick
 	h.unsent[0], h.unsent[1] = h.wire(response, to, h.keptAfterAnswer)

@@ -177,7 +177,7 @@ func (l *loop) pumpResponses(c *conn, h *httpState) (more bool) {
 				dst.flags |= written // the next read must not count as the server's first byte
 			}
 			if h.Answered() {
-				l.pool.discard(&h.repeat)
+				l.settleRequest(h)
 			} else if h.SentLeftovers() {
 				src.flags |= readEnded | readFailed
 			}

@@ -69,7 +69,7 @@ func (l *loop) abandonWait(c *conn) {
 	l.closeWithCause(c, ClientLeft)
 }
 
-// leaveQueue removes a closing connection from the queue.
+// leaveQueue removes c from the queue, if it is there.
 func (l *loop) leaveQueue(c *conn) {
 	if w := l.queued[c.index]; w != nil {
 		delete(l.queued, c.index)

@@ -51,6 +51,14 @@ func (l *loop) beginClientHandshake(c *conn, store *certs.Store, addrs proxyprot
 	l.runHandshake(c, h)
 }
 
+// proofOf returns what the client of c has answered when it was asked for a certificate, or nil.
+func (l *loop) proofOf(c *conn) *certs.Proof {
+	if s := l.clientTLS(c); s != nil {
+		return s.proof
+	}
+	return nil
+}
+
 // DemandFor implements certs.Conn.
 func (t *tlsTransport) DemandFor(name string) *certs.Demand { return t.handshake.entry.DemandFor(name) }
 

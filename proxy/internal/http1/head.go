@@ -17,16 +17,17 @@ const MaxHeadSize = 64 << 10
 
 // headScan looks for the end of a head that comes in pieces.
 type headScan struct {
-	at   int // bytes scanned so far
-	line int // the offset at which the current line of the head begins
+	at   int32 // bytes scanned so far
+	line int32 // the offset at which the current line of the head begins
 }
 
 // find returns the length of the head at the start of b, or 0 if it is incomplete. An illegal byte
 // is a fault at once, so that the caller does not wait for the end of something that is not HTTP.
 func (s *headScan) find(b []byte) (int, Fault) {
-	for ; s.at < len(b); s.at++ {
-		s.at += textLength(b[s.at:])
-		if s.at == len(b) {
+	size := int32(len(b))
+	for ; s.at < size; s.at++ {
+		s.at += int32(textLength(b[s.at:]))
+		if s.at == size {
 			break
 		}
 		switch c := b[s.at]; {
@@ -35,20 +36,20 @@ func (s *headScan) find(b []byte) (int, Fault) {
 			return 0, FaultLineEnd
 		case c != '\r':
 			return 0, FaultControl
-		case s.at+1 == len(b) && len(b) < MaxHeadSize:
+		case s.at+1 == size && size < MaxHeadSize:
 			return 0, FaultNone // the LF after this CR has yet to come
 		case s.at+1 >= MaxHeadSize:
 			return 0, FaultLarge
 		case b[s.at+1] != '\n':
 			return 0, FaultLineEnd
 		case s.at == s.line:
-			return s.at + 2, FaultNone
+			return int(s.at) + 2, FaultNone
 		default:
 			s.at++
 			s.line = s.at + 1
 		}
 	}
-	if len(b) >= MaxHeadSize {
+	if size >= MaxHeadSize {
 		return 0, FaultLarge
 	}
 	return 0, FaultNone

@@ -30,6 +30,9 @@ type AuthCheck struct {
 	line *restriction
 }
 
+// Headers returns the names of the headers that the request takes from the answer to the query.
+func (c *AuthCheck) Headers() string { return c.line.Headers }
+
 // pendingAuth is the state of a request that has auth checks to pass.
 type pendingAuth struct {
 	admitted Destination // where the request goes once it has passed all checks

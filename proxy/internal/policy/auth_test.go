@@ -111,22 +111,22 @@ func TestOnlyLocalPasswordFilesAreWatched(t *testing.T) {
 }
 
 func TestWhatAListenerLeadsTo(t *testing.T) {
-	type facts struct{ routes, restricted, leadsToRestricted, credentials, logs bool }
+	type facts struct{ routes, restricted, credentials, logs bool }
 	const diverted = server + "; divert method PUT app; divert method POST sso; "
 	for lines, want := range map[string]facts{
 		server:                       {},
-		"http_log; path /a deny":     {restricted: true, leadsToRestricted: true, logs: true},
-		"auth basic /users":          {restricted: true, leadsToRestricted: true, credentials: true},
+		"http_log; path /a deny":     {restricted: true, logs: true},
+		"auth basic /users":          {restricted: true, credentials: true},
 		toApp + app:                  {routes: true},
-		toApp + app + "path /a deny": {routes: true, leadsToRestricted: true},
-		toApp + app + "http_log; " + askSSO + sso:               {routes: true, leadsToRestricted: true, credentials: true, logs: true},
+		toApp + app + "path /a deny": {routes: true},
+		toApp + app + "http_log; " + askSSO + sso:               {routes: true, credentials: true, logs: true},
 		toApp + "route a.test sso; " + app + sso + "http_log":   {routes: true, logs: true},
 		toApp + "route a.test sso; " + app + "http_log; " + sso: {routes: true, logs: true},
-		toApp + app + "ssl_client_certificate require":          {routes: true, leadsToRestricted: true},
+		toApp + app + "ssl_client_certificate require":          {routes: true},
 		diverted + app + sso:                                    {},
-		diverted + app + "http_log; " + askSSO + sso:            {leadsToRestricted: true, credentials: true, logs: true},
+		diverted + app + "http_log; " + askSSO + sso:            {credentials: true, logs: true},
 	} {
 		f := newSite(t, lines).services["front"]
-		equal(t, lines, facts{f.HasRoutes(), f.IsRestricted(), f.LeadsToRestricted(), f.TakesCredentials(), f.MayLogRequests()}, want)
+		equal(t, lines, facts{f.HasRoutes(), f.IsRestricted(), f.TakesCredentials(), f.MayLogRequests()}, want)
 	}
 }

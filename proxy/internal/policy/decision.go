@@ -77,6 +77,18 @@ func (d *Decision) Commit() {
 	d.overRate = nil
 }
 
+// Reopen undoes Commit for a request that has passed the request rates, so that it can be decided again
+// without counting twice.
+func (d *Decision) Reopen() { d.rated = true }
+
+// SelectsLike reports whether d and o send a request to the same service, and say the same about its server.
+func (d *Decision) SelectsLike(o *Decision) bool {
+	return d.Service == o.Service &&
+		d.Keyed == o.Keyed &&
+		(d.Cookies == nil) == (o.Cookies == nil) &&
+		d.Preference == o.Preference
+}
+
 // Target returns the service that gets or answers a request which has come in at entry.
 func (d *Destination) Target(entry *Service) *Service { return cmp.Or(d.Service, d.Answerer, entry) }
 

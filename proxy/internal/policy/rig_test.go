@@ -70,7 +70,6 @@ type site struct {
 	t        testing.TB
 	services map[string]*policy.Service
 	backends map[string]*backend.Service
-	changes  map[string]policy.Change
 	files    map[string]*lineFile // the files of this configuration, by name
 	lists    *acl.Lists
 	log      bytes.Buffer
@@ -85,7 +84,6 @@ func emptySite(t testing.TB) *site {
 		t:        t,
 		services: map[string]*policy.Service{},
 		backends: map[string]*backend.Service{},
-		changes:  map[string]policy.Change{},
 	}
 }
 
@@ -115,7 +113,6 @@ func (s *site) configure(lines string, more ...state.Op) {
 		s.buildErr = errors.Join(s.buildErr, err)
 		s.backends[sv.Name].Build(view, sv, s.lists).Publish()
 		change.Publish()
-		s.changes[sv.Name] = change
 	}
 }
 

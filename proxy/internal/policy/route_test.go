@@ -94,15 +94,12 @@ func TestATargetThatServesNoTCPGetsNothing(t *testing.T) {
 	s := newSite(t, server+"; route */app app; divert method PUT app; "+app, udp)
 	s.expect("404 front", clerk, "GET /app")
 	equal(t, "reason", s.expect("503 front", clerk, "PUT /").Reason, policy.NoServer)
-	equal(t, "leads to restrictions", s.services["front"].LeadsToRestricted(), false)
 }
 
-func TestCompiledRoutesLastWhileTheLinesDo(t *testing.T) {
+func TestRoutesLastWhileTheLinesDo(t *testing.T) {
 	s := newSite(t, toApp+app)
-	first := s.changes["front"].Routes()
-	equal(t, "a service without routes has a table", s.changes["app"].Routes() != nil, false)
 	s.configure("maintenance; " + toApp + app)
-	equal(t, "after another change", s.changes["front"].Routes(), first)
+	s.expect("503 app", clerk, "GET /app")
 	s.configure("route a.test app; " + app)
 	s.expect("404 front", clerk, "GET /")
 }
