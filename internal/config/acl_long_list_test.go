@@ -43,3 +43,26 @@ func TestStatementsAreBoundedWhileTheyAreRead(t *testing.T) {
 		t.Errorf("%d statements, error %v", len(statements), err)
 	}
 }
+
+func TestReadingStopsAtTheFirstPathBeyondTheLimit(t *testing.T) {
+	paths := func(first, n int) string {
+		var lines strings.Builder
+		for i := range n {
+			fmt.Fprintf(&lines, "path /%d deny\n", first+i)
+		}
+		return lines.String()
+	}
+	full := paths(0, state.MaxRestrictions)
+	for name, c := range map[string]struct{ text, want string }{
+		"too many":     {paths(0, 1000), "pen.conf:129:1: at most 128 path and auth lines"},
+		"inherited":    {"defaults\n" + full + "service a\n" + paths(200, 1000), "pen.conf:131:1: service a: at most 128"},
+		"repeated":     {full + full, "<nil>"},
+		"two services": {full + "service a\n" + paths(200, 128), "<nil>"},
+		"one removed":  {full + "no path /0 deny\n" + paths(200, 1), "<nil>"},
+	} {
+		statements, err := ParseReader("pen.conf", strings.NewReader(c.text))
+		if !strings.HasPrefix(fmt.Sprint(err), c.want) || len(statements) > 300 {
+			t.Errorf("%s: got %d statements and %v, want %s", name, len(statements), err, c.want)
+		}
+	}
+}

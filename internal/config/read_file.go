@@ -70,8 +70,9 @@ type fileParser struct {
 	permit    func(path string) error // nil: every file may be opened
 	revision  *collector              // nil: files are read from this machine's disk
 
-	lists     map[state.List]listReading
-	continued []string // the lines so far of a statement that is not complete
+	lists      map[state.List]listReading
+	restricted map[string]map[string]bool // see countRestrictions
+	continued  []string                   // the lines so far of a statement that is not complete
 }
 
 // open parses a regular file. Errors in opening it are reported at from.
@@ -307,7 +308,35 @@ func (f *fileParser) parseLine(line, name string) {
 	case s.Keyword.PerService:
 		f.defaults.mention(s.Service)
 	}
+	f.countRestrictions(before)
 	if len(f.statements) > maxStatements && !f.stopped {
 		f.stop(0, fmt.Sprintf("more than %d settings, not counting the entries of access lists", maxStatements))
+	}
+}
+
+// countRestrictions counts the subjects of each service's `path` and `auth` lines, from the statement at index
+// first. It stops the parser at the first line that the state would refuse, since each further one costs time.
+func (f *fileParser) countRestrictions(first int) {
+	for i := first; i < len(f.statements) && !f.stopped; i++ {
+		switch s := &f.statements[i]; {
+		case s.No: // counting too few is harmless
+			if s.restricts() || s.Keyword.Name == "service" {
+				clear(f.restricted)
+			}
+		case s.restricts() && len(s.Args) > 0:
+			if f.restricted == nil {
+				f.restricted = map[string]map[string]bool{}
+			}
+			if f.restricted[s.Service] == nil {
+				f.restricted[s.Service] = map[string]bool{}
+			}
+			f.restricted[s.Service][s.subject().word] = true
+			if len(f.restricted[s.Service]) > state.MaxRestrictions {
+				what := fmt.Sprintf("at most %d path and auth lines are allowed", state.MaxRestrictions)
+				f.addError(&Error{Pos: s.Pos, What: inService(s.Service, what)})
+				f.statements = f.statements[:i]
+				f.stopped = true
+			}
+		}
 	}
 }
