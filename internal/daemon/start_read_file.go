@@ -9,6 +9,7 @@ import (
 	"pen/internal/config"
 	"pen/internal/host/instance"
 	"pen/internal/node/logs"
+	"pen/internal/node/self"
 )
 
 // startFile is the configuration file as the start has read it, once: a pipe can
@@ -48,6 +49,9 @@ func (d *daemon) firstPlan(ctx context.Context, c Config, start startFile) (*con
 	file, err := d.firstFile(start)
 	if err != nil {
 		return nil, err
+	}
+	if c.Host.Traffic == nil { // a simulated network has none of this machine's addresses
+		d.file.line.Local.Machine = self.Machine()
 	}
 	statements := c.Line.With(file)
 	plan, err := d.file.planStart(ctx, file)

@@ -56,6 +56,22 @@ func TestReloadWithoutANameOfTheCommandLine(t *testing.T) {
 	contains(t, "a name of the file", d.ask("reload"), "error: "+conf+":2:1: ", "gone.example.test")
 }
 
+// The process has a network of its own, in which a name leads to an address of its machine.
+func TestANameThatLeadsToPenIsNoServer(t *testing.T) {
+	t.Parallel()
+	rig.NeedRoot(t)
+	d := place(t)
+	conf := rig.WriteFile(t, d.dir, "conf", "listen 8080\nserver loop www:8080\nserver other www:8081\n")
+	hosts := rig.WriteFile(t, d.dir, "hosts", "192.0.2.1 www\n")
+	const enter = `mount --bind "$0" /etc/hosts && ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"`
+	args := append([]string{"-mn", "sh", "-c", enter, hosts, rig.Pen(t)}, rig.AsRoot("-f", "-C", d.control, "-F", conf)...)
+	d.Process = rig.StartCmd(t, d.dir, exec.Command("unshare", args...))
+	d.answers()
+	poll.Until(t, rig.Patience, func() bool { return strings.Contains(d.ask("servers"), "1 addr 192.0.2.1 port 8081 ") }, "the other port is not used")
+	contains(t, "pen's own port", d.ask("server loop"), "why unresolved")
+	d.logs("192.0.2.1:8080 is pen's own listener")
+}
+
 // TestNamesOfServersAreLookedUpAgain: with a name server of its own, a process moves a
 // server to the address that its name has, lets the connections that stand go on, and
 // keeps what it has when there is no answer.
