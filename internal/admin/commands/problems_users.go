@@ -2,7 +2,8 @@ package commands
 
 import "pen/internal/admin/facts"
 
-// userFileProblems reports the files of `path` and `auth` whose latest version this node cannot use.
+// userFileProblems reports the files of `path` and `auth` whose latest version this node cannot use,
+// and those with a line that matches no client.
 func (h *Handler) userFileProblems() (all []facts.Problem) {
 	for _, s := range h.State.View().Services {
 		for _, err := range h.Proxy.LineFileFaults(s.Name) {
@@ -12,6 +13,12 @@ func (h *Handler) userFileProblems() (all []facts.Problem) {
 				Fix: "repair the file, and let pen's user read it",
 			})
 		}
+	}
+	for _, idle := range h.Proxy.IdleLines(h.State.View()) {
+		all = append(all, facts.Problem{
+			Kind: facts.UserFile, Service: idle.Service, Text: idle.Error(),
+			Why: "the file's other lines are in force", Fix: "correct the file",
+		})
 	}
 	return all
 }

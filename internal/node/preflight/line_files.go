@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -24,6 +25,25 @@ func lineFileProblems(c *subject, s *state.Service) (all []config.Problem) {
 		}
 	}
 	return all
+}
+
+// idleLineProblems reports the lines of keys and texts that match no client. Only --check refuses them here,
+// since a file that was in force must load whole. For a change, see CheckAddedLines.
+func idleLineProblems(c *subject) (all []config.Problem) {
+	for _, idle := range proxy.AddedIdleLines(nil, c.view) {
+		all = append(all, config.Problem{Service: idle.Service, Keyword: idle.Line.Subject(), Err: idle, Warning: isForUpgrade()})
+	}
+	return all
+}
+
+// CheckAddedLines returns an error if a change brings a line of keys or texts into force that matches no client.
+// Both settings need their Files.
+func CheckAddedLines(before, after *state.View) error {
+	var errs []error
+	for _, idle := range proxy.AddedIdleLines(before, after) {
+		errs = append(errs, idle)
+	}
+	return errors.Join(errs...)
 }
 
 // lineFile identifies the file of a line, and the purpose for which it is read.

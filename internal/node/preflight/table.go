@@ -57,6 +57,7 @@ var checks = []check{
 	{"keys of acme", acmeKeyProblems, refuse, warn, skip, refuse, serving, syntax},
 	{"hook of acme_dns", dnsHookProblems, refuse, warn, skip, refuse, serving, syntax},
 	{"files of lines", eachService(lineFileProblems), refuse, warn, refuse, skip, serving, syntax},
+	{"idle lines in files", idleLineProblems, refuse, warn, skip, skip, serving, syntax},
 	{"changed files of lines", eachService(changedLineFiles), skip, skip, skip, refuse, serving, 0},
 	{"changed files", eachService(changedFiles), skip, skip, skip, refuse, serving, 0},
 

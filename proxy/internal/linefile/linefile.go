@@ -31,11 +31,14 @@ func KindOf(line state.Restriction) Kind {
 	return Texts
 }
 
-// Contents are one version of a file. Only the field of its Kind is set. They are safe for concurrent use.
+// Contents are one version of a file. Of the first three fields, only that of its Kind is set.
+// They are safe for concurrent use.
 type Contents struct {
 	Users *htpasswd.File
 	Keys  *apikeys.File
 	Texts *textset.Set
+
+	Idle []IdleLine
 }
 
 // Parse reads a file. An empty one is valid. No error quotes the file.
@@ -52,6 +55,7 @@ func Parse(kind Kind, text []byte) (c *Contents, err error) {
 	if err != nil {
 		return nil, err
 	}
+	c.Idle = idleLines(kind, text)
 	return c, nil
 }
 

@@ -26,3 +26,13 @@ func (s *Service) LocalFiles() (all []LineFile) {
 	}
 	return all
 }
+
+// ContentsOf returns the version in force of the file of one of the service's lines, or nil.
+func (s *Service) ContentsOf(line state.Restriction) *linefile.Contents {
+	for _, r := range s.rules.Load().restrictions {
+		if r.file != nil && r.Kind == line.Kind && r.File() == line.File() {
+			return r.file.Current()
+		}
+	}
+	return nil
+}

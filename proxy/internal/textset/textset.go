@@ -66,12 +66,16 @@ func isControl(r rune) bool { return r != '\t' && unicode.IsControl(r) }
 // unquoted removes the quotes around a text, and the backslash before each blank. Published lists have
 // them for nginx. Quotes around nothing but blanks stay, since that text would match nearly everybody.
 func unquoted(text string) string {
-	last := len(text) - 1
-	isQuoted := last > 0 && text[0] == text[last] && (text[0] == '"' || text[0] == '\'')
-	if isQuoted && strings.TrimSpace(text[1:last]) != "" {
-		text = text[1:last]
+	if isQuoted(text) {
+		text = text[1 : len(text)-1]
 	}
 	return strings.ReplaceAll(text, `\ `, " ")
+}
+
+func isQuoted(text string) bool {
+	last := len(text) - 1
+	hasQuotes := last > 0 && text[0] == text[last] && (text[0] == '"' || text[0] == '\'')
+	return hasQuotes && strings.TrimSpace(text[1:last]) != ""
 }
 
 // withoutComment cuts a line at the first word that begins with #, as in a configuration file.
