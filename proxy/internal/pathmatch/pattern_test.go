@@ -42,6 +42,11 @@ func TestCovers(t *testing.T) {
 		{"/doc*.é", "/docs/a.%e9", "/do/a.%e9"},
 		{"/v1", "/%c2%a0v1 /%e3%80%80v1", "/v10 /v19 /v1a /v1z"},
 		{"/~a!", "/%ef%bd%9ea%ef%bc%81", "/a"},
+		{"/admin", "/ªdmin /x/‥/admin /x/․․/admin /𝐀𝐃𝐌𝐈𝐍 /admin… /x﹨..﹨admin", "/x…/admin /ädmin /x/․/admin"},
+		{"/a/c", "/℀", "/℁"},
+		{"/m²", "/m² /m2 /m%B2", "/m /m³"},
+		{"/カ", "/ｶ", "/ｷ"},
+		{"/a﹡b*c", "/a﹡bxc", "/x﹡bxc"},
 		{"/😀", "/%F0%9F%98%80 /%ud83d%ude00", "/😁"},
 	} {
 		p := Compile(state.Restriction{Path: c.pattern})
@@ -59,11 +64,11 @@ func TestExcepts(t *testing.T) {
 	p := Compile(state.Restriction{Except: "/Open =/hook /.well-known /é%20a"})
 	for want, paths := range map[bool]string{
 		true: `/Open /Open/ /Open/a%20b.css /Open/%c3%a4 /hook /.well-known/a /%C3%A9%20a/b
-			/Open/C%23/a /Open/%23room:a.test /Open/a%3F /Open/%3fa/b /Open/.%23a /Open/%2523 /Open/%EF%BC%83a /Open/a%EF%BC%9F`,
+			/Open/C%23/a /Open/%23room:a.test /Open/a%3F /Open/%3fa/b /Open/.%23a /Open/%2523 /Open/%EF%BC%83a /Open/a%EF%BC%9F /Open/wait… /Open/m²`,
 		false: `/open /%4fpen /Opener /Open.php //Open /hook/ /hook/a /Open/.. /Open/../a /Open/%252e%252e/a /Open/..;/a /Open/a;b /Open/a%2fb
 			/Open/a\b /Open//a /Open/./a /Open/%c0%ae%c0%ae/a /Open/.%09./a /Open/a%00 /Open/a#b /%E9%20a /%C3%A9+a
 			/Open%23 /Open%3F/a /hook%23 /Open/#a /Open/..%23 /Open/..%3Fa /Open/%2e%2e%2523 /Open/..%EF%BC%83 /Open/..%EF%BC%9F /Open/%23/../../a
-			/Open/;a /Open/%3Ba /Open/%EF%BC%9Ba /Open/%23;a /Open/%00a /Open/%23%2fa /Open/%23//a /Open/%23/./a /%23/Open`,
+			/Open/;a /Open/%3Ba /Open/%EF%BC%9Ba /Open/%23;a /Open/%00a /Open/%23%2fa /Open/%23//a /Open/%23/./a /%23/Open /Open/‥/a /Open/․․/a /Open/℀`,
 	} {
 		for text := range strings.FieldsSeq(paths) {
 			if got := p.Excepts(new(Read([]byte(text)))); got != want {
@@ -116,11 +121,12 @@ var serverSteps = []func(string) string{
 		}
 		return p
 	},
+	norm.NFKC.String,
 }
 
 func FuzzReadings(f *testing.F) {
-	for _, seed := range []string{"a/b", "o/%2e%2e/A;x/b", "/h/a\\b", "a;%2fx/b", "o/x/..;/b", "x/y.c%00", "x/../%c3%89", "o/%23/a", "o/.%3f/b", "o/..%23"} {
-		f.Add(seed, []byte{3, 5, 2, 6, 0, 1, 4})
+	for _, seed := range []string{"a/b", "o/%2e%2e/A;x/b", "/h/a\\b", "a;%2fx/b", "o/x/..;/b", "x/y.c%00", "x/../%c3%89", "o/%23/a", "o/.%3f/b", "o/..%23", "o/‥/ª"} {
+		f.Add(seed, []byte{3, 5, 7, 2, 6, 0, 1, 4})
 	}
 	f.Fuzz(func(t *testing.T, text string, steps []byte) {
 		reading := "/" + text
@@ -140,7 +146,7 @@ func FuzzReadings(f *testing.F) {
 }
 
 func FuzzSpellings(f *testing.F) {
-	for _, seed := range []string{"café", "a%20b/*.É", "İß/ǰ", "写真（１）", "한%E3%80%80글*", "ᾳς", "0 00$/", "a$/*", "İ\u065f ǫ", "I\u0323\u0307", "α\u0345\u0301 a"} {
+	for _, seed := range []string{"café", "a%20b/*.É", "İß/ǰ", "写真（１）", "한%E3%80%80글*", "ᾳς", "0 00$/", "a$/*", "İ\u065f ǫ", "I\u0323\u0307", "α\u0345\u0301 a", "\u0385"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
@@ -153,9 +159,14 @@ func FuzzSpellings(f *testing.F) {
 		}
 		p := Compile(state.Restriction{Path: pattern})
 		plain, _ := url.PathUnescape(strings.Replace(pattern, "*", "0", 1))
-		for _, name := range []string{
+		names := []string{
 			plain, strings.ToUpper(plain), strings.ToLower(plain), norm.NFC.String(plain), norm.NFD.String(plain), strings.ReplaceAll(plain, " ", "+"),
-		} {
+		}
+		// NFKC can make what is no name, such as a dot, or a blank before a lone accent.
+		if _, err := state.ParseRestrictedPath(norm.NFKC.String(plain)); err == nil {
+			names = append(names, norm.NFKC.String(plain))
+		}
+		for _, name := range names {
 			escaped := (&url.URL{Path: name}).EscapedPath()
 			for _, sent := range []string{name, escaped + "/a", "/a/.." + strings.ReplaceAll(escaped, "%", "%25")} {
 				if !p.Covers(new(Read([]byte(sent)))) {

@@ -38,6 +38,25 @@ func otherSpellingsOf(path string) *otherSpellings {
 
 func beyondASCII(r rune) bool { return r > unicode.MaxASCII }
 
+// inASCII replaces each character that Unicode's NFKC turns into ASCII, such as a letter in full width or
+// the two dots of U+2025. It makes no asterisk, which a pattern would take for its wildcard.
+func inASCII(text []byte) []byte {
+	if !bytes.ContainsFunc(text, beyondASCII) {
+		return text
+	}
+	out := make([]byte, 0, len(text))
+	for len(text) > 0 {
+		_, size := utf8.DecodeRune(text)
+		plain := norm.NFKD.Properties(text).Decomposition()
+		if plain == nil || bytes.ContainsFunc(plain, beyondASCII) || string(plain) == "*" {
+			plain = text[:size]
+		}
+		out = append(out, plain...)
+		text = text[size:]
+	}
+	return out
+}
+
 func (o *otherSpellings) cover(path *Path) bool {
 	if path.normal == nil {
 		path.normal = normalize(path.folded)
@@ -54,12 +73,12 @@ var undecodable = []byte(string(utf8.RuneError))
 var equivalents = strings.NewReplacer("+", " ", "ß", "ss")
 
 // normalize gives one form to a letter and its accents, which macOS and many applications take for the
-// same whether they are one character or several.
+// same whether they are one character or several, and to the characters that NFKC makes equal.
 func normalize(path []byte) []byte {
 	if isFolded(path) {
 		return path
 	}
-	return []byte(equivalents.Replace(withoutDotsOnI(strings.Map(fold, norm.NFD.String(string(path))))))
+	return []byte(equivalents.Replace(withoutDotsOnI(strings.Map(fold, norm.NFKD.String(string(path))))))
 }
 
 // withoutDotsOnI drops the dot of a decomposed İ, as fold does for the single character. Other accents
