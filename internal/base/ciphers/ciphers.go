@@ -116,6 +116,27 @@ func Parse(list string) ([]uint16, error) {
 	return chosen, nil
 }
 
+// ForKey returns the suites that a result of Parse gives a certificate with an RSA key, or with any other.
+// A list without a suite for that key stands for the same ciphers with it, since a renewal may change the
+// key's type.
+func ForKey(list []uint16, rsa bool) []uint16 {
+	own, other := "-ECDSA-", "-RSA-"
+	if rsa {
+		own, other = other, own
+	}
+	if slices.ContainsFunc(list, func(id uint16) bool { return strings.Contains(Name(id), own) }) {
+		return list
+	}
+	var twins []uint16
+	for _, c := range ciphers {
+		isTwin := func(id uint16) bool { return strings.Replace(Name(id), other, own, 1) == c.name }
+		if slices.ContainsFunc(list, isTwin) {
+			twins = append(twins, c.id)
+		}
+	}
+	return twins
+}
+
 func cipherNames() string {
 	var names []string
 	for i := range ciphers {

@@ -65,6 +65,28 @@ func TestAEADSuitesFitTheKey(t *testing.T) {
 	}
 }
 
+func TestAListWithoutASuiteForTheKeyStandsForItsCiphers(t *testing.T) {
+	const mixed = "ECDHE-ECDSA-AES128-SHA:ECDHE-RSA-AES256-SHA"
+	for _, c := range []struct {
+		list string
+		rsa  bool
+		want string
+	}{
+		{"aRSA+AESGCM", false, "aECDSA+AESGCM"},
+		{"aECDSA+CHACHA20", true, "aRSA+CHACHA20"},
+		{"aRSA+AESGCM", true, "aRSA+AESGCM"},
+		{mixed, false, mixed},
+		{mixed, true, mixed},
+		{"", true, ""},
+	} {
+		list, _ := Parse(c.list)
+		want, _ := Parse(c.want)
+		if got := ForKey(list, c.rsa); !slices.Equal(got, want) || (got == nil) != (want == nil) {
+			t.Errorf("%q, RSA %t: got %v, want %v", c.list, c.rsa, got, want)
+		}
+	}
+}
+
 func TestCipherList(t *testing.T) {
 	const ecdsa128, rsa128 = tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
 	for list, want := range map[string][]uint16{

@@ -173,6 +173,10 @@ func TestVersionsAndCiphers(t *testing.T) {
 	if at(tls.VersionTLS12, tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256) == nil || at(tls.VersionTLS12, tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384) != nil {
 		t.Error("ciphers: want those of the list alone")
 	}
+	s.text(state.OptTLSCiphers, "ECDHE-RSA-AES256-GCM-SHA384")
+	if at(tls.VersionTLS12, tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256) == nil || at(tls.VersionTLS12, tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384) != nil {
+		t.Error("ciphers for another type of key: want the same ones alone, with the certificate's key")
+	}
 }
 
 func TestClientCertificates(t *testing.T) {
