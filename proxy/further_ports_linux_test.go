@@ -316,6 +316,29 @@ func TestAllPortsShareConnMax(t *testing.T) {
 	eventually(t, "no listener is suspended", func() bool { return !s.frontend("").anySuspended.Load() })
 }
 
+func TestAnotherAddressOfAPortInUseIsTried(t *testing.T) {
+	withBothProtocols(t, func(t *testing.T, s portsRig) {
+		const freeHost = 4
+		for listen, want := range map[string]error{
+			hostAt(hostA, firstPort).String():     syscall.EADDRINUSE,
+			hostAt(freeHost, firstPort).String():  nil,
+			hostAt(proxyHost, firstPort).String(): nil,
+			fmt.Sprint("[::]:", firstPort):        nil, // the proxy's own listener is in the way of a trial
+		} {
+			moved, err := s.view().Preview(state.Command{Ops: []state.Op{
+				state.Set{Option: state.OptFurtherPorts, Value: state.Text("")},
+				state.Set{Option: state.OptListen, Value: state.Bind(listenOn(listen))},
+			}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := s.TryListeners(moved.Service("")); !errors.Is(got, want) {
+				t.Errorf("listen %s: got %v, want %v", listen, got, want)
+			}
+		}
+	})
+}
+
 func TestAChangeThatCannotOpenOnePortChangesNothing(t *testing.T) {
 	withBothProtocols(t, func(t *testing.T, s portsRig) {
 		s.open(proxyHost, closedPort+2)
