@@ -23,7 +23,7 @@ func (s *Store) snapshotIfDue() bool {
 // would refuse only the command that raises the level, and go on with the replay.
 func (s *Store) needsSnapshot() bool {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	if s.files == nil || s.detached || s.closed || s.damaged != nil {
 		return false
 	}
@@ -46,7 +46,7 @@ func (s *Store) rotate() error {
 		return err
 	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	if saved.index > s.files.snapshot.index {
 		s.files.snapshot = saved
 		s.files.older = 0
@@ -61,7 +61,7 @@ func (s *Store) rotate() error {
 // Store is closed or detached, or its log is damaged.
 func (s *Store) splitLog() (*state.Snapshot, error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	if s.closed || s.detached || s.damaged != nil {
 		return nil, nil
 	}

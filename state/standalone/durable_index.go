@@ -73,7 +73,7 @@ const durableIndexEvery = 60
 // saveDurableIndex records the last index, if the whole log is synced.
 func (s *Store) saveDurableIndex() {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	if s.files != nil && !s.detached && !s.closed && s.damaged == nil && s.files.tail.safe == s.files.tail.end {
 		s.files.saveDurableIndex(s.View().Index)
 	}

@@ -25,6 +25,7 @@ var errNotAttached = errors.New("the log of this process has not begun")
 func OpenSuccessor(dir string, snapshot io.Reader, log *slog.Logger) (*Store, error) {
 	s := &Store{machine: state.New(), log: log, minLogSize: minLogSize}
 	s.machine.Yield = yield.CPU
+	defer s.publishStatus()
 	if err := s.machine.Restore(snapshot); err != nil {
 		return nil, fmt.Errorf("take the state over: %w", err)
 	}
@@ -49,7 +50,7 @@ func OpenSuccessor(dir string, snapshot io.Reader, log *slog.Logger) (*Store, er
 // first of these commands; the caller releases the snapshot. f must not block. A nil f stops following.
 func (s *Store) Follow(f func(state.Command)) *state.Snapshot {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	s.follow = f
 	if f == nil {
 		return nil
@@ -63,7 +64,7 @@ func (s *Store) Detach() error {
 	s.rotating.Lock()
 	defer s.rotating.Unlock()
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	if s.files == nil || s.detached || s.closed {
 		return nil
 	}
@@ -80,7 +81,7 @@ func (s *Store) Detach() error {
 // again.
 func (s *Store) Attach() error {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	if s.files == nil || !s.detached || s.closed {
 		return nil
 	}

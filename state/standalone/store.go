@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"pen/internal/base/durable"
@@ -28,8 +29,10 @@ type Store struct {
 
 	rotating sync.Mutex // held during compaction
 
+	lastStatus atomic.Pointer[Status] // as of the latest unlock
+
 	// mu is held while a command is written and applied, so that both happen in the same order. It is
-	// thus held during disk I/O: proposers expect to wait for that, and View does not take mu.
+	// thus held during disk I/O: proposers expect to wait for that, and View and Status do not take mu.
 	mu         sync.Mutex
 	closed     bool
 	files      *files // the data directory; nil: the state is in memory only
@@ -64,14 +67,14 @@ func Open(dir string, log *slog.Logger) (*Store, error) {
 func openStore(d *durable.Disk, dir string, log *slog.Logger) (*Store, error) {
 	s := &Store{machine: state.New(), log: log, minLogSize: minLogSize}
 	s.machine.Yield = yield.CPU
-	if dir == "" {
-		return s, nil
+	if dir != "" {
+		var err error
+		s.files, err = openFiles(d, dir, s.machine, log)
+		if err != nil {
+			return nil, fmt.Errorf("open state: %w", err)
+		}
 	}
-	var err error
-	s.files, err = openFiles(d, dir, s.machine, log)
-	if err != nil {
-		return nil, fmt.Errorf("open state: %w", err)
-	}
+	s.publishStatus()
 	return s, nil
 }
 
@@ -93,7 +96,7 @@ func (s *Store) View() *state.View { return s.machine.View() }
 // Snapshot returns the state as it is. The caller releases it.
 func (s *Store) Snapshot() *state.Snapshot {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	return s.machine.Snapshot()
 }
 
@@ -118,7 +121,7 @@ func (s *Store) Propose(ctx context.Context, c state.Command) (state.Result, err
 // commit writes the command to the log, if this process holds the directory, and applies it.
 func (s *Store) commit(ctx context.Context, c state.Command) (state.Result, error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	if err := ctx.Err(); err != nil {
 		return state.Result{}, err
 	}
@@ -225,17 +228,25 @@ func (s *Store) Run(ctx context.Context) error {
 
 func (s *Store) sync() error {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	if s.files == nil || s.detached || s.closed || s.damaged != nil || s.files.tail.safe == s.files.tail.end {
 		return nil
 	}
 	return s.recordError(s.files.tail.sync())
 }
 
-// Status returns the status of the state's files.
-func (s *Store) Status() Status {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// Status returns the status of the state's files. It does not wait for the disk.
+func (s *Store) Status() Status { return *s.lastStatus.Load() }
+
+// unlock publishes the status, and releases mu.
+func (s *Store) unlock() {
+	s.publishStatus()
+	s.mu.Unlock()
+}
+
+func (s *Store) publishStatus() { s.lastStatus.Store(new(s.status())) }
+
+func (s *Store) status() Status {
 	if s.files == nil {
 		return Status{}
 	}
@@ -254,7 +265,7 @@ func (s *Store) Status() Status {
 // returned. Propose fails afterwards; View still works.
 func (s *Store) Close() error {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	if s.closed {
 		return nil
 	}

@@ -252,6 +252,28 @@ func TestRun(t *testing.T) {
 	})
 }
 
+func TestStatusDoesNotWaitForTheDisk(t *testing.T) {
+	var s *Store
+	var during Status
+	d := &durable.Disk{Write: func(f *os.File, b []byte, at int64) (int, error) {
+		if s != nil {
+			during = s.Status()
+		}
+		return f.WriteAt(b, at)
+	}}
+	s, err := openStore(d, t.TempDir(), quiet())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closeStore(t, s)
+	propose(t, s, 1, 1)
+	before := s.Status()
+	propose(t, s, 2, 2)
+	if after := s.Status(); during != before || after.Bytes <= before.Bytes {
+		t.Errorf("got %+v during a write and %+v after it, want %+v and then more bytes", during, after, before)
+	}
+}
+
 func TestFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		room := 1000
