@@ -182,9 +182,6 @@ type CRL struct {
 	// File replaces Signer and Lists in a stored revision, if the file of that name in Files.Data has
 	// the same lists.
 	File string `json:"file,omitempty"`
-	// Covered says that the revocation lists signed by the CA's other keys also apply to certificates
-	// of this signer, although it has a list of its own.
-	Covered bool `json:"covered,omitempty"`
 }
 
 // An Edit is a change of one file of a revision.

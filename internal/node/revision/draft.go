@@ -87,7 +87,6 @@ func (k *Keeper) Draft(v *state.View, r Request, by string) (*Draft, error) {
 	}
 	switch {
 	case r.Rollback:
-		d.coverReturningLists()
 		inheritSuperseded(d.Files, d.current, d.source.base)
 		d.Files.Edits = d.source.base.Edits
 	case r.Applies():
@@ -120,7 +119,6 @@ func Restored(current, backup *state.Files) (*state.Files, []notice.Notice, erro
 	d.Files.Data = maps.Clone(backup.Data)
 	d.Files.Earlier = nil // any version may have been applied since
 	err := d.keepRevocations(nil)
-	d.coverReturningLists()
 	if backup.Removed != nil || d.current.Removed != nil {
 		d.Files.Removed = removedAfter(slices.Concat(backup.Removed, d.current.Removed), d.credentials(d.current), d.credentials(d.Files))
 	}

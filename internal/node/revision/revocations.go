@@ -57,25 +57,6 @@ func (d *Draft) keepRevocations(named map[string][]byte) error {
 	return nil
 }
 
-// coverReturningLists marks as Covered the revocation lists that return when a change goes back to an
-// older revision. A key's own list takes precedence over the lists of its CA's other keys, so a
-// returning list would otherwise admit the clients that only the other lists revoke.
-func (d *Draft) coverReturningLists() {
-	current, next := d.current.CRLs, d.Files.CRLs
-	inForce := map[string]bool{}
-	for _, crl := range current {
-		inForce[proxy.VersionOfCRL(crl).CA] = true
-	}
-	for id, crl := range next {
-		if current[id].Lists == nil && inForce[proxy.VersionOfCRL(crl).CA] {
-			crl.Covered = true
-			next[id] = crl
-			d.tell(notice.KindWarning, "a revocation list of %q returns, and that of another key with this name still applies to its clients: "+
-				"if these are different CAs, penctl replace the file with both lists", proxy.VersionOfCRL(crl).CA)
-		}
-	}
-}
-
 // ownCRLFiles returns the contents of the files on this machine that v's services enforce.
 func ownCRLFiles(v *state.View) (all [][]byte) {
 	for _, s := range v.Services {
@@ -116,9 +97,6 @@ func forget(kept, had, has state.CRLs) {
 func (d *Draft) tellOfSetbacks(name string, had, has state.CRLs) {
 	for _, id := range seriesIn(had, has) {
 		before, after := d.current.CRLs[id], d.Files.CRLs[id]
-		if before.Covered {
-			d.setBack = name
-		}
 		if !isOlder(has[id], before) && suffices(has[id], before) {
 			continue
 		}

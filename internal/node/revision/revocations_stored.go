@@ -21,7 +21,7 @@ func withoutCopiedLists(files *state.Files) *state.Files {
 	for _, name := range slices.Sorted(maps.Keys(files.Data)) {
 		for id, crl := range read(files.Data[name]) {
 			if kept := stored.CRLs[id]; bytes.Equal(kept.Lists, crl.Lists) {
-				stored.CRLs[id] = state.CRL{File: name, Covered: kept.Covered}
+				stored.CRLs[id] = state.CRL{File: name}
 			}
 		}
 	}
@@ -33,9 +33,7 @@ func restoreCopiedLists(files *state.Files) {
 	read := proxy.CRLReader(files)
 	for id, stored := range files.CRLs {
 		if stored.File != "" {
-			crl := read(files.Data[stored.File])[id]
-			crl.Covered = stored.Covered
-			files.CRLs[id] = crl
+			files.CRLs[id] = read(files.Data[stored.File])[id]
 		}
 	}
 }
@@ -60,7 +58,6 @@ func (k *Keeper) Salvage(v *state.View, lost state.Command) ([]state.Op, error) 
 		if maps.EqualFunc(current.CRLs, next.CRLs, func(a, b state.CRL) bool { return bytes.Equal(a.Lists, b.Lists) }) {
 			break
 		}
-		(&Draft{current: current, Files: &next}).coverReturningLists()
 		add, err = k.Seal(v, &next, add.Revision.By)
 		add.Renewal = true
 		return []state.Op{state.IfSeed{Sum: v.SeedSum()}, add}, err

@@ -32,26 +32,23 @@ type revokedByCA struct {
 	ca         *x509.Certificate
 	series     string
 	version    CRLVersion
-	serials    map[string]struct{}
-	nextUpdate time.Time // the latest NextUpdate among the revocation lists; zero: none is promised
-	inFile     bool      // the revocation lists come from ssl_crl_file, not from the revision
-	// covered is set only for revocation lists that the revision keeps. It says that the lists of the
-	// CA's other signing keys apply to this key too.
-	covered bool
-	// decides says that the lists of the CA's other keys do not count for a certificate that this key
-	// has issued with a serial number of fewer than randomSerialBits bits.
-	decides bool
+	serials    map[string]time.Time // when each was revoked
+	nextUpdate time.Time            // the latest NextUpdate among the revocation lists; zero: none is promised
+	inFile     bool                 // the revocation lists come from ssl_crl_file, not from the revision
 }
 
 func (s signedLists) revoked(series string) *revokedByCA {
 	sum := &revokedByCA{ca: s.ca, series: series, version: s.version()}
-	sum.serials = make(map[string]struct{}, sum.version.Entries)
+	sum.serials = make(map[string]time.Time, sum.version.Entries)
 	for _, list := range s.lists {
 		if list.NextUpdate.After(sum.nextUpdate) {
 			sum.nextUpdate = list.NextUpdate
 		}
 		for _, e := range list.RevokedCertificateEntries {
-			sum.serials[e.SerialNumber.Text(16)] = struct{}{}
+			serial := e.SerialNumber.Text(16)
+			if known, listed := sum.serials[serial]; !listed || e.RevocationTime.After(known) {
+				sum.serials[serial] = e.RevocationTime
+			}
 		}
 	}
 	return sum
@@ -71,7 +68,6 @@ func newRevocations(name string, data []byte, authorities []caCert, kept ...*rev
 	r := &Revocations{}
 	for _, id := range slices.Sorted(maps.Keys(signed)) {
 		sum := signed[id].revoked(id)
-		sum.decides = !slices.ContainsFunc(kept, func(k *revokedByCA) bool { return k.series == id && k.covered })
 		sum.inFile, r.lists = true, append(r.lists, sum)
 	}
 	for _, ca := range authorities {
@@ -104,21 +100,22 @@ func (r *Revocations) Revokes(chains [][]*x509.Certificate) bool {
 const randomSerialBits = 48
 
 // has reports whether a certificate is revoked. A list also covers the other keys of its CA's name,
-// since a new key may sign for the old one (RFC 5280, 6.3.3). But two unrelated CAs may share a name,
-// and both number their certificates from 1. So if the serial number is short, and the issuing key has
-// a list with the flag decides, the lists of other keys do not count.
+// since a new key may sign for the old one (RFC 5280, 6.3.3). But a rebuilt CA may count from 1 again.
+// So another key's entry for a short serial number does not count for a certificate that is newer than
+// the revocation.
 func (r *Revocations) has(c *x509.Certificate) bool {
 	issuedBy := func(ca *x509.Certificate) bool {
 		return bytes.Equal(c.RawIssuer, ca.RawSubject) &&
 			ca.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
 	}
-	isOwn := func(l *revokedByCA) bool { return l.decides && issuedBy(l.ca) }
 	serial := c.SerialNumber.Text(16)
 	for _, list := range r.lists {
-		if _, listed := list.serials[serial]; !listed || !sameName(&c.Issuer, &list.ca.Subject) {
+		revoked, listed := list.serials[serial]
+		if !listed || !sameName(&c.Issuer, &list.ca.Subject) {
 			continue
 		}
-		if c.SerialNumber.BitLen() >= randomSerialBits || issuedBy(list.ca) || !slices.ContainsFunc(r.lists, isOwn) {
+		mayBeRepeated := c.SerialNumber.BitLen() < randomSerialBits && c.NotBefore.After(revoked)
+		if !mayBeRepeated || issuedBy(list.ca) {
 			return true
 		}
 	}

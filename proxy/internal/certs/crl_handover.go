@@ -1,17 +1,19 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/x509"
 	"maps"
 	"slices"
+	"time"
 )
 
 // RevokedSerials is a revocation list in the form in which it is passed to another process.
 type RevokedSerials struct {
-	CA      []byte   `json:"ca"` // the CA's certificate in DER
-	Serials []string `json:"serials"`
-	Decides bool     `json:"decides"`
-	All     bool     `json:"all"` // the CA itself is revoked
+	CA      []byte               `json:"ca"` // the CA's certificate in DER
+	Serials []string             `json:"serials"`
+	Times   map[string]time.Time `json:"times"` // of the revocations, by serial number; one that is missing counts as now
+	All     bool                 `json:"all"`   // the CA itself is revoked
 }
 
 // ExportRevocations returns the union of the revocation lists of several services.
@@ -20,14 +22,14 @@ func ExportRevocations(services []*Revocations) (all []RevokedSerials) {
 	for _, r := range services {
 		for _, l := range r.lists {
 			same := func(o *revokedByCA) bool {
-				return o == l || (o.series == l.series && o.decides == l.decides && maps.Equal(o.serials, l.serials))
+				return o == l || (o.series == l.series && maps.Equal(o.serials, l.serials))
 			}
 			if !slices.ContainsFunc(seen, same) {
 				seen = append(seen, l)
 				all = append(all, RevokedSerials{
 					CA:      l.ca.Raw,
 					Serials: slices.Collect(maps.Keys(l.serials)),
-					Decides: l.decides,
+					Times:   l.serials,
 				})
 			}
 		}
@@ -46,9 +48,9 @@ func ImportRevocations(all []RevokedSerials) (*Revocations, error) {
 		if err != nil {
 			return nil, err
 		}
-		list := &revokedByCA{ca: ca, serials: make(map[string]struct{}, len(one.Serials)), decides: one.Decides}
+		list := &revokedByCA{ca: ca, serials: make(map[string]time.Time, len(one.Serials))}
 		for _, serial := range one.Serials {
-			list.serials[serial] = struct{}{}
+			list.serials[serial] = cmp.Or(one.Times[serial], time.Now())
 		}
 		r.lists = append(r.lists, list)
 		if one.All {

@@ -102,8 +102,7 @@ func keptLists(revision *state.Files) []*revokedByCA {
 	}
 	for id, crl := range revision.CRLs {
 		if s := parseKept(crl); s.ca != nil {
-			list := s.revoked(id)
-			list.covered, kept.lists = crl.Covered, append(kept.lists, list)
+			kept.lists = append(kept.lists, s.revoked(id))
 		}
 	}
 	lastKept.Store(kept)

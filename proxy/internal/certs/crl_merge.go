@@ -48,7 +48,7 @@ func Merge(a, b state.CRL) state.CRL {
 		a, newer, older = b, older, newer
 	}
 	rest := notSuperseded(older.lists, newer.lists)
-	merged := state.CRL{Signer: a.Signer, Covered: a.Covered}
+	merged := state.CRL{Signer: a.Signer}
 	for _, list := range slices.Concat(notSuperseded(newer.lists, rest), rest) {
 		if !bytes.Contains(merged.Lists, list.Raw) {
 			merged.Lists = append(merged.Lists, list.Raw...)

@@ -61,7 +61,7 @@ func TestRevocationLists(t *testing.T) {
 		"two CAs in DER":         {file: slices.Concat(asDER(ofAnn), asDER(ofBob)), revoked: "ann bob"},
 		"from Windows":           {file: []byte(byteOrderMark + strings.ReplaceAll(string(ofAnn), "\n", "\r\n")), revoked: "ann"},
 		"serial of another CA":   {file: a.CRL(1, eve)},
-		"serial of a namesake":   {file: slices.Concat(a.CRL(1, bob), twin.CRL(1))},
+		"beside its own list":    {file: slices.Concat(a.CRL(1, bob), twin.CRL(1)), revoked: "bob"},
 		"a CA's other key":       {file: a.CRL(1, bob), revoked: "bob"},
 		"another string type":    {file: inUTF8.CRL(1, ann), revoked: "ann"},
 		"a CA above the issuer":  {file: a.CRL(1, middle), revoked: "eve"},
@@ -84,6 +84,39 @@ func TestRevocationLists(t *testing.T) {
 			if who := client.X509.Subject.CommonName; revokes(r, client) != strings.Contains(c.revoked, who) {
 				t.Errorf("%s: %s is revoked: %v, want only %q", name, who, revokes(r, client), c.revoked)
 			}
+		}
+	}
+}
+
+func TestARebuiltCAMayRepeatARevokedSerialNumber(t *testing.T) {
+	former, rebuilt := certtest.NewAuthority(t, "a", nil), certtest.NewAuthority(t, "a", nil)
+	bob := rebuilt.Issue("bob").X509
+	random := *bob
+	random.SerialNumber = new(big.Int).Lsh(big.NewInt(1), 100)
+	for name, c := range map[string]struct {
+		client *x509.Certificate
+		by     *certtest.Cert
+		after  time.Duration // from the certificate's start to its revocation
+		want   bool
+	}{
+		"a newer certificate":     {bob, former, -time.Second, false},
+		"one of the same second":  {bob, former, 0, true},
+		"a random serial number":  {&random, former, -time.Hour, true},
+		"the list of its own key": {bob, rebuilt, -time.Hour, true},
+	} {
+		file := c.by.SignCRL(&x509.RevocationList{
+			Number: big.NewInt(1),
+			RevokedCertificateEntries: []x509.RevocationListEntry{
+				{SerialNumber: c.client.SerialNumber, RevocationTime: c.client.NotBefore.Add(c.after)},
+			},
+		})
+		own, err := newRevocations("crl", file, trusting(former, rebuilt))
+		if err != nil {
+			t.Fatal(err)
+		}
+		handedOver, err := ImportRevocations(ExportRevocations([]*Revocations{own}))
+		if err != nil || own.has(c.client) != c.want || handedOver.has(c.client) != c.want {
+			t.Errorf("%s: revoked %t, and %t in another process (%v); want %t", name, own.has(c.client), handedOver.has(c.client), err, c.want)
 		}
 	}
 }
