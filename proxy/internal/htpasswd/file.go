@@ -5,6 +5,7 @@ package htpasswd
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -164,13 +165,14 @@ func (f *File) Contradicts(authorization []byte) bool {
 }
 
 // verify hashes the password in an Authorization header, and returns the user if it is correct, or else
-// "". Recall must have found the header worth hashing.
-func (f *File) verify(authorization []byte) string {
+// "". Recall must have found the header worth hashing. A check that is cancelled proves and remembers
+// nothing: its sender could otherwise learn the verdict from the next request, without a line in the log.
+func (f *File) verify(ctx context.Context, authorization []byte) string {
 	name, password, _ := credentials(nil, authorization)
 	switch u := f.users[string(name)]; {
 	case u == nil:
 		f.decoy.accepts(password)
-	case u.accepts(password):
+	case u.accepts(password) && ctx.Err() == nil:
 		u.remembered.Store(new(digestOf(password)))
 		return u.name
 	}

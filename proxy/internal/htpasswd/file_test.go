@@ -74,7 +74,7 @@ func TestBadLinesAreNamedButNotQuoted(t *testing.T) {
 func TestALockedUserLocksOutNobodyElse(t *testing.T) {
 	old := parsed(t, sample)
 	hash, q := old.users["m"].hash, NewQueue(make(Workers, 1))
-	old.verify(basic("m", password))
+	old.verify(t.Context(), basic("m", password))
 	for _, lock := range []string{"!" + hash, "*" + hash, "!", "*"} {
 		f := parsed(t, "other:"+hash+"\nm:"+lock)
 		f.Inherit(old)
@@ -89,12 +89,27 @@ func TestALockedUserLocksOutNobodyElse(t *testing.T) {
 	}
 }
 
+func TestACancelledCheckRemembersNothing(t *testing.T) {
+	f, right := parsed(t, sample), basic("m", password)
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, c := range []struct {
+		ctx  context.Context
+		want string
+	}{{cancelled, ""}, {t.Context(), "m"}} {
+		proven := f.verify(c.ctx, right)
+		if recalled, _ := f.Recall(right); proven != c.want || recalled != c.want {
+			t.Errorf("got %q, and %q from memory; want %q", proven, recalled, c.want)
+		}
+	}
+}
+
 func TestMemoryEndsWithTheUsersLine(t *testing.T) {
 	old := parsed(t, strings.ReplaceAll(sample, "\n", "\r"))
 	hash := old.users["m"].hash
 	next := parsed(t, fmt.Sprintf("m:%s\nB:%[1]s\nnew:%[1]s", hash))
 	for name, want := range map[string]string{"m": "m", "B": "", "2": ""} {
-		old.verify(basic(name, password))
+		old.verify(t.Context(), basic(name, password))
 		next.Inherit(old)
 		if got, _ := next.Recall(basic(name, password)); got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)

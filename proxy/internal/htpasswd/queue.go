@@ -60,7 +60,7 @@ func (q *Queue) Check(ctx context.Context, f *File, client netip.Addr, authoriza
 			return user, nil
 		}
 	}
-	return f.verify(authorization), nil
+	return f.verify(ctx, authorization), ctx.Err()
 }
 
 // join adds a waiting check to the client's queue and returns that queue, or nil if the client has used
