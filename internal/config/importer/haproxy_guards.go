@@ -85,8 +85,11 @@ func (r *rule) methodCondition(q request) (condition string, ok bool) {
 	if byDefault == no {
 		return "if method " + strings.Join(listed, " "), true
 	}
-	if slices.Contains(listed, "GET") {
+	switch {
+	case slices.Contains(listed, "GET"):
 		r.report(danger, "`unless method GET` does not exempt a WebSocket: if the site has one, name its path after `except`")
+	case slices.Contains(listed, "OPTIONS") && q.hasUser:
+		r.report(missing, "`auth` exempts OPTIONS only as a CORS preflight, which gets no body: give a monitor that sends it a password")
 	}
 	return "unless method " + strings.Join(listed, " "), true
 }

@@ -53,6 +53,7 @@ func TestRefusalsByMethodHeaderOrPasswordBecomeConditions(t *testing.T) {
 
 		{"a password", "http-request auth unless { http_auth(staff) }", []string{"\nauth basic staff.htpasswd\n", "pen does not start before staff.htpasswd"}},
 		{"a group", "http-request auth unless { http_auth_group(staff) admin }", []string{"\nauth basic staff-admin.htpasswd\n"}},
+		{"for all but OPTIONS", "acl in http_auth(u); http-request auth if !in !METH_OPTIONS", []string{"unless method OPTIONS\n", "only as a CORS preflight"}},
 		{"for writes", "acl in http_auth(u); http-request auth if !in !METH_GET", []string{"auth basic u.htpasswd unless method GET HEAD\n"}},
 		{"outside the office", "http-request auth unless { src 10.0.0.0/8 } or { http_auth(u) }", []string{"acl f permit 10.0.0.0/8\n", "u.htpasswd unless client f\n"}},
 		{"for guests", "http-request auth if { src 10.0.0.0/8 } !{ http_auth(u) }", []string{"acl f permit 10.0.0.0/8\n", "u.htpasswd if client f\n"}},
