@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"container/heap"
 	"context"
 	"math/rand/v2"
@@ -28,6 +27,7 @@ type Plan struct {
 	// decide.
 	ObserveOnly bool
 	// FastInterval replaces Interval while the last result contradicts the status; 0: a quarter of it.
+	// With ObserveOnly it applies only after a failure of a server that is up, and 0 means Interval.
 	FastInterval time.Duration
 	// ProbeClientPort, if not nil, tests whether the server accepts connections at the port of its
 	// clients. It is called after a failed check that may mean a replica, and has its own Timeout.
@@ -140,7 +140,7 @@ func (m *Monitor[K]) Set(plans map[K]Plan) {
 			if other || p.ObserveOnly != w.ObserveOnly || p.Due.After(w.Due) {
 				begin = append(begin, w)
 			}
-			if p.ObserveOnly == w.ObserveOnly {
+			if !p.ObserveOnly && !w.ObserveOnly {
 				p.Down = w.Down
 			}
 		}
@@ -268,10 +268,7 @@ func (m *Monitor[K]) reschedule(w *watch[K]) {
 	if w.ended {
 		return
 	}
-	pause := w.Interval
-	if w.inTransition() {
-		pause = cmp.Or(w.FastInterval, pause/fastIntervalDivisor)
-	}
+	pause := w.currentInterval()
 	if len(m.all) <= fewServers {
 		// Ten steps of this grid are the mean of the random pause.
 		pause = w.began.Add(pause).Truncate(pause / 200 * 19).Sub(w.began)

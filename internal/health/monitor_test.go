@@ -278,6 +278,48 @@ func TestRehearsal(t *testing.T) {
 	}
 }
 
+// An observer was cut off for a while, and takes over just as the server fails.
+func TestObserversPastFailuresDoNotCount(t *testing.T) {
+	watching(t, func(f *fleet) {
+		p := everySecond
+		p.Fall, p.Interval, p.FastInterval, p.ObserveOnly = 3, 10*time.Second, time.Second, true
+		f.set(f.ill, true, 0)
+		f.Set(f.plans(1, p))
+		time.Sleep(12 * time.Second)
+		f.set(f.ill, false, 0)
+		time.Sleep(1500 * time.Millisecond)
+		f.set(f.ill, true, 0)
+		p.ObserveOnly, p.Interval = false, time.Second
+		f.Set(f.plans(1, p))
+		time.Sleep(1500 * time.Millisecond)
+		if got := f.happened(); got != nil {
+			t.Errorf("after two failures: %v", got)
+		}
+		time.Sleep(time.Second)
+		if got := f.happened(); len(got) != 1 {
+			t.Errorf("after three failures: got %v, want the server down", got)
+		}
+	})
+}
+
+func TestObserverThatAgreesChecksSeldom(t *testing.T) {
+	for _, down := range []bool{false, true} {
+		watching(t, func(f *fleet) {
+			p := everySecond
+			p.Interval, p.FastInterval, p.ObserveOnly, p.Down = 10*time.Second, time.Second, true, !down
+			f.set(f.ill, down, 0)
+			f.Set(f.plans(1, p))
+			p.Down = down // the verdict of the node that decides
+			f.Set(f.plans(1, p))
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			if n := len(f.tried[0]); n < 6 || n > 8 {
+				t.Errorf("down %t: %d checks in a minute", down, n)
+			}
+		})
+	}
+}
+
 // TestAThousandRehearsals: nobody waits for them, so they are spread over all of their time, also
 // when the clients have just left.
 func TestAThousandRehearsals(t *testing.T) {

@@ -1,12 +1,28 @@
 package health
 
-import "errors"
+import (
+	"cmp"
+	"errors"
+	"time"
+)
 
 // fastIntervalDivisor gives the default of Plan.FastInterval.
 const fastIntervalDivisor = 4
 
 // inTransition reports whether the last result contradicts the server's status.
 func (w *watch[K]) inTransition() bool { return !w.ObserveOnly && w.streak > 0 && w.failed != w.Down }
+
+// currentInterval returns the time from the last check to the next. An observer repeats a failed check
+// soon, because the failure counts towards Fall until a check passes, and may have been its own fault.
+func (w *watch[K]) currentInterval() time.Duration {
+	switch {
+	case w.inTransition():
+		return cmp.Or(w.FastInterval, w.Interval/fastIntervalDivisor)
+	case w.ObserveOnly && w.failed && !w.Down:
+		return cmp.Or(w.FastInterval, w.Interval)
+	}
+	return w.Interval
+}
 
 // evaluate records a result and updates the server's status. The result does not count if the check
 // could not be made (ErrUnable) or the server is no longer watched.

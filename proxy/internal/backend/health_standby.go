@@ -18,7 +18,8 @@ import (
 // After a failover the replicated verdict stays in force until the first new check, which decides
 // together with the standby's earlier results, see health.Plan. Using only the earlier results would
 // send clients to a server that has died since. Discarding them would cost health_fall checks to learn
-// what this node already knew.
+// what this node already knew. While the standby alone finds a server failing, it checks at the service's
+// interval, so that the failures of a network fault that has ended do not count at a failover.
 
 // standbyCheckInterval is the least health.Plan.Interval of a standby that only observes a server.
 // With many servers it grows, see setStandbyInterval.
@@ -53,11 +54,13 @@ func (h *Monitor) standbyPlan(s *Service, cfg *serviceConfig, v *Server) health.
 		p := h.plan(s, cfg, v, cfg.check)
 		p.ObserveOnly = true
 		p.ProbeClientPort = nil
+		p.FastInterval = p.Interval
 		return p
 	}
 	p := h.plan(s, cfg, v, connectOnlyCheck)
 	p.ObserveOnly = true
 	p.ProbeClientPort = nil
+	p.FastInterval = 0 // these results count for no verdict
 	p.Timeout = retryTimeout
 	address := p.Server.Address
 	p.Server = &health.Server{Address: address, Dial: func(ctx context.Context, _ string) (net.Conn, error) {
@@ -74,11 +77,15 @@ func (h *Monitor) standbyPlan(s *Service, cfg *serviceConfig, v *Server) health.
 }
 
 // setStandbyInterval lengthens the check interval in the plans of these servers to at least
-// standbyCheckInterval, and further if there are many servers.
+// standbyCheckInterval. With many servers, it lengthens both intervals further.
 func setStandbyInterval(plans map[checkedServer]health.Plan, these []checkedServer) {
+	least := time.Duration(len(these)) * health.ObserveOnlyPause
 	for _, key := range these {
 		p := plans[key]
-		p.Interval = max(p.Interval, standbyCheckInterval, time.Duration(len(these))*health.ObserveOnlyPause)
+		p.Interval = max(p.Interval, standbyCheckInterval, least)
+		if p.FastInterval > 0 {
+			p.FastInterval = max(p.FastInterval, least)
+		}
 		plans[key] = p
 	}
 }
