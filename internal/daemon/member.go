@@ -84,7 +84,8 @@ type member struct {
 	planMu sync.Mutex   // guards plan; held while its digest is set
 	plan   *config.Plan // what this node's file and command line ask for
 
-	savedAdopted sync.Once // see adoptSavedClients
+	savedAdopted   sync.Once   // see adoptSavedClients
+	backlogAwaited atomic.Bool // see awaitBacklog
 
 	diskStateMu    sync.Mutex // held by useDiskState
 	diskStateTried time.Time  // when that was last tried
@@ -275,6 +276,7 @@ func (m *member) run(ctx context.Context) error {
 	group.Go(func() error { m.seedNewCluster(clusterCtx); return nil })
 	group.Go(func() error { m.serveWithoutLeader(clusterCtx); return nil })
 	group.Go(func() error { m.replicateSavedClients(clusterCtx); return nil })
+	group.Go(func() error { m.awaitBacklog(clusterCtx); return nil })
 	group.Go(func() error { m.tracking.Run(clusterCtx); return nil })
 	group.Go(func() error { m.runAs.Watch(clusterCtx, m.owner.Impairment(holder.SourceRunAs)); return nil })
 	go m.watchServices(clusterCtx) // not waited for: reading a file may hang in the kernel

@@ -31,6 +31,7 @@ func (m *member) newOwner(announcer holder.Announcer) *holder.Owner {
 	}
 	if m.anycast != nil {
 		c.Anycast = m.anycast
+		c.Conditions = append(c.Conditions, m.backlogErr)
 		c.Mandatory = m.trackErr
 	}
 	return holder.NewOwner(c)

@@ -13,7 +13,7 @@ import (
 func (m *member) configured(err error) {
 	m.configureSurvival(m.node.View()) // first, or this node is eligible without the table
 	if m.savedClientsDue() {
-		m.adoptSavedClients() // an anycast node begins no term, and attracts clients once it is eligible
+		m.adoptSavedClients() // a node without virtual addresses begins no term, and may serve at once
 	}
 	m.owner.Configured(err)
 	m.configureErr.Store(&err)

@@ -64,5 +64,17 @@ func (d *drawing) passingFaults() script {
 		}
 		lines = append(lines, "rest")
 	}
-	return lines
+	return d.withCrowds(lines)
+}
+
+// withCrowds lets the affinity table overflow in a third of the histories, before some of their waits.
+func (d *drawing) withCrowds(lines script) (all script) {
+	crowded := d.IntN(3) == 0
+	for _, line := range lines {
+		if crowded && (strings.HasPrefix(line, "wait ") || line == "rest") && d.IntN(2) == 0 {
+			all = append(all, "crowd")
+		}
+		all = append(all, line)
+	}
+	return all
 }

@@ -116,7 +116,7 @@ func (m *machine) writeFile() {
 	add(s.is("local"), "server 0 address db0.test. port 80; server 1 address db1.test. port 80")
 	add(s.is("local"), "service site; listen 82; http; server 0 address %s port 80", streamServer.Addr())
 	add(s.is("udp") && !s.is("survive"), "service stream; protocol udp; listen 90; idle_timeout 100000; server 0 address %s port 90", streamServer.Addr())
-	add(s.is("clients"), "service sticky; listen %d; weighted_roundrobin sticky; tracking %d", stickyPort, tracking/time.Second)
+	add(s.is("clients"), "service sticky; listen %d; weighted_roundrobin sticky; tracking %d; clients_max %d", stickyPort, tracking/time.Second, clientsMax)
 	for n := range stickyServers {
 		add(s.is("clients"), "server %d address 10.1.8.%d port 80", n, n+1)
 	}

@@ -37,6 +37,8 @@ type site struct {
 	routerDown    bool // the one that a pair probes; the clients come through another
 	connections   []*connection
 	steadyClients []*steadyClient
+	strangers     []*stranger
+	lullUntil     time.Time // the steady clients stay away until then
 
 	provider       map[netip.Addr]*machine
 	providerFailed map[*machine]time.Time

@@ -13,12 +13,14 @@ const (
 	stickyPort    = 81
 	stickyServers = 5
 	tracking      = time.Minute
+	clientsMax    = 40
 )
 
 // A steadyClient keeps coming, each time with a new connection.
 type steadyClient struct {
 	*stack
 	server     netip.AddrPort
+	assigned   time.Time // when it got that server
 	visited    time.Time
 	knownTo    *machine  // the node of that visit; nil if it has lost its memory since
 	replicated time.Time // the last visit that has had the time to reach a quorum
@@ -34,10 +36,18 @@ func (s *site) runClients() {
 		}
 		came = time.Now()
 		s.useConnections()
-		// In the order of their arrival, forgotten clients could get the same servers again.
-		for _, c := range slices.Backward(s.steadyClients) {
-			c.visit()
+		s.settleStrangers()
+		if time.Now().After(s.lullUntil) {
+			s.visitAll()
 		}
+	}
+}
+
+// visitAll lets each steady client come once.
+func (s *site) visitAll() {
+	// In the order of their arrival, forgotten clients could get the same servers again.
+	for _, c := range slices.Backward(s.steadyClients) {
+		c.visit()
 	}
 }
 
@@ -69,13 +79,7 @@ func (c *steadyClient) visit() {
 		if !known { // the node may have chosen another server
 			c.forget()
 		}
-		if !m.reachesServers() { // its attempts may put the server of any of its clients on the blacklist
-			for _, o := range s.steadyClients {
-				if o.nodeAmong(nodes) == m {
-					o.forget()
-				}
-			}
-		}
+		m.noteFailedVisit(nodes)
 		return
 	}
 	got.close()
@@ -83,22 +87,38 @@ func (c *steadyClient) visit() {
 	if !known {
 		s.trace("client %s gets %s from %s", c.addr, got.reply, m)
 		c.forget()
+		c.assigned = time.Now()
 	}
 	c.server, c.visited, c.knownTo = got.reply, time.Now(), m
 }
 
-// nodeAmong returns the node to which the router sends c.
-func (c *steadyClient) nodeAmong(serving []*machine) *machine {
-	return serving[int(c.addr.As4()[3])%len(serving)]
+// noteFailedVisit allows for the attempts of a node without its servers: they may put the server of any
+// of its clients on the blacklist.
+func (m *machine) noteFailedVisit(serving []*machine) {
+	for _, c := range m.site.steadyClients {
+		if !m.reachesServers() && c.nodeAmong(serving) == m {
+			c.forget()
+		}
+	}
+}
+
+// nodeAmong returns the node to which the router sends the client k.
+func (k *stack) nodeAmong(serving []*machine) *machine {
+	return serving[int(k.addr.As4()[3])%len(serving)]
 }
 
 func (c *steadyClient) forget() { c.knownTo, c.replicated = nil, time.Time{} }
 
-// mustBeKnownTo reports whether m has served a visit within `tracking`, or could be told of one.
+// mustBeKnownTo reports whether m has served a visit that the table still has, or could be told of one.
 func (c *steadyClient) mustBeKnownTo(m *machine) bool {
+	told := c.knownTo == m || c.knownTo != nil && (c.knownTo.couldTell(m) || m.hasStartedBeside(c.knownTo, c.assigned))
+	return told && c.site.remembers(c.visited, c.knownTo) || c.site.remembers(c.replicated, nil)
+}
+
+// remembers reports whether a visit to m has neither expired nor been evicted. m is nil if it is unknown.
+func (s *site) remembers(visit time.Time, m *machine) bool {
 	const remembered = tracking - 2*time.Second // the table counts in seconds
-	told := c.knownTo == m || c.knownTo != nil && c.knownTo.couldTell(m)
-	return told && time.Since(c.visited) < remembered || time.Since(c.replicated) < remembered
+	return time.Since(visit) < remembered && len(s.steadyClients)+s.strangersAfter(visit, m) <= clientsMax
 }
 
 // couldTell reports whether m was in touch with the holder o when that took the addresses. Without
@@ -106,6 +126,16 @@ func (c *steadyClient) mustBeKnownTo(m *machine) bool {
 func (m *machine) couldTell(o *machine) bool {
 	heard := o.heardSince[m]
 	return !m.site.is("anycast") && !heard.IsZero() && heard.Before(o.since) && (m.hasWorkingDisk() || heard.Before(m.answeredAt))
+}
+
+// hasStartedBeside reports whether the anycast node m has started after a visit to o, and both have been
+// in touch and able to store it ever since. m must then have waited for that visit.
+func (m *machine) hasStartedBeside(o *machine, visit time.Time) bool {
+	sinceStart := func(t time.Time) bool { return !t.IsZero() && !t.After(m.started) }
+	inTouch := sinceStart(m.heardSince[o]) && sinceStart(o.heardSince[m])
+	stores := sinceStart(m.storingSince) && sinceStart(o.storingSince) && m.site.slowestSync < time.Second
+	inOrder := o.started.Before(visit) && visit.Before(m.started)
+	return m.site.is("anycast") && m.site.is("pair") && inOrder && inTouch && stores
 }
 
 // hasReplicated reports whether every later holder must know of a visit to m.
@@ -124,4 +154,5 @@ func (m *machine) loseVisits() {
 			c.knownTo = nil
 		}
 	}
+	m.site.settleStrangersIf(func(o *stranger) bool { return o.node == m })
 }

@@ -143,6 +143,10 @@ func (s *site) play(line string) {
 		s.rest()
 	case verb == "new-clients":
 		addClients(s)
+	case verb == "visit":
+		s.visitAll()
+	case verb == "crowd":
+		addCrowd(s)
 	case verb == "await":
 		s.await(object)
 	case verb == "wait":
