@@ -87,7 +87,7 @@ func TestFewTopologies(t *testing.T) {
 	bin, logs := rig.Bin(t), t.ArtifactDir()
 	var counted topology.Tally
 	var running sync.WaitGroup
-	for seed, faults := range map[uint64]int{12: 2, 23: 3, 36: 1, 40: 3} {
+	for seed, faults := range map[uint64]int{12: 2, 23: 3, 36: 1, 40: 3, 148: 1} {
 		running.Go(func() {
 			wrong, void := topology.Draw(seed, faults).Run(t.Context(), bin, logs, &counted)
 			for _, line := range wrong {

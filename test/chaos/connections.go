@@ -31,8 +31,7 @@ func services(dual bool) string {
 	service := func(name string, port int, server string) string {
 		return fmt.Sprintf("service %s\nlisten %d\nserver 0 address %s port %d\n", name, port, server, streams.PlainPort)
 	}
-	// The judges know drains only after a transfer.
-	text := fmt.Sprintf("drain_timeout 0\ntransfer_drain %.0f\n", drainLimit.Seconds()) +
+	text := fmt.Sprintf("transfer_drain %.0f\n", drainLimit.Seconds()) +
 		service("plain", plainPort, "10.0.1.1") + service("kept", survivePort, gateway) + "survive"
 	if dual {
 		text += "\n" + service("kept6", survivePort6, gateway6) + "survive"

@@ -232,15 +232,27 @@ func (p *play) freeze(n int, signal func(syscall.Signal)) (func() error, error) 
 	}, err
 }
 
-// stop asks the program to end, and waits until it has.
-func (p *play) stop(_ strike, n int) (func() error, error) {
-	err := p.world.alter(func() error { return p.terminate(n) }, p.down(n))
+// stop asks the program to end, and waits until it has. The long connections keep its drain going, so
+// in three of four cases an operator cuts that short.
+func (p *play) stop(s strike, n int) (func() error, error) {
+	err := p.world.alter(func() error { return p.terminate(n, s.draw%4 == 1) }, p.down(n))
 	return func() error { return p.start(n) }, err
 }
 
-func (p *play) terminate(n int) error {
+const (
+	stopDrain    = 30 * time.Second // the default of drain_timeout
+	stopPatience = 2 * time.Second  // after which the operator sends a second signal
+)
+
+// terminate stops a node. If it does not wait for the whole drain, it sends a second signal.
+func (p *play) terminate(n int, wholeDrain bool) error {
 	pen := p.Pen(p.Nodes[n])
 	pen.Signal(syscall.SIGTERM)
+	if wholeDrain {
+		pen.Wait(stopDrain)
+	} else if _, ended := pen.Wait(stopPatience); !ended {
+		pen.Signal(syscall.SIGTERM)
+	}
 	if err := p.gone(n); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ const clusterPatience = time.Minute
 
 // writeFiles configures the addresses and services of the families that the network has.
 func (r *run) writeFiles() (err error) {
-	text := r.Config + "timing wan\ndrain_timeout 0\n" // the judges know drains only after a transfer
+	text := r.Config + "timing wan\n"
 	if !r.features {
 		text += "transfer_drain 0\n"
 	}
@@ -186,6 +186,15 @@ func (r *run) promises() (p promises, err error) {
 	return p, err
 }
 
+// stopDrain is the default of drain_timeout.
+const stopDrain = 30 * time.Second
+
+// beginStop asks a node to stop, and returns when another is the holder. The node may still drain.
+func (r *run) beginStop(node int) error {
+	r.Pen(r.Nodes[node]).Signal(syscall.SIGTERM)
+	return r.awaitHolder(node)
+}
+
 // strike lets a fault happen, and returns when there is a holder.
 func (r *run) strike(s step) (err error) {
 	node := r.Nodes[s.node]
@@ -201,7 +210,7 @@ func (r *run) strike(s step) (err error) {
 		}
 		return errors.Join(err, r.awaitHolder(), retry(r.ctx, clusterPatience, r.hasAddresses))
 	case stop:
-		r.Pen(node).Signal(syscall.SIGTERM)
+		r.Pen(node).Wait(stopDrain) // beginStop has sent the signal
 	case kill:
 		r.Pen(node).Signal(syscall.SIGKILL)
 	case freeze:

@@ -138,10 +138,10 @@ func (t Topology) silenceException(c *record) string {
 	case !c.reader:
 	case c.network == "udp":
 		return exceptUDP
-	case !e.fault.endsNode():
+	case !e.fault.endsNode(), e.fault == stop && c.node == e.node:
 	case c.node != e.from:
 		return exceptDraining
-	case c.node != e.node || e.fault == stop:
+	case c.node != e.node:
 	case !c.survive:
 		return exceptNoSurvive
 	case e.began.Sub(c.opened) < sweepTime:

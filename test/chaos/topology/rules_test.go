@@ -30,6 +30,7 @@ func TestJudge(t *testing.T) {
 		"never protected":      {record{denied: "segment_size"}, 0, []breach{{3, ""}}},
 		"an old reader":        {record{stream: reader, last: cut, err: timeout}, 0, []breach{{4, ""}}},
 		"a young reader":       {record{stream: reader, opened: now, last: cut, err: timeout}, 0, []breach{{4, exceptYoung}}},
+		"drained, not reset":   {record{stream: reader, last: event{fault: stop, from: 1, to: 1}, err: timeout}, 0, []breach{{4, ""}}},
 		"a young sender":       {record{opened: now, last: cut, err: timeout}, 0, []breach{{4, ""}}},
 		"on the successor":     {record{stream: local, last: move, err: io.EOF}, 0, []breach{{2, exceptSuccessor}}},
 		"there, and later":     {record{stream: local, stranded: true, err: timeout}, 0, []breach{{2, exceptSuccessor}, {4, exceptOnNode}}},

@@ -124,11 +124,25 @@ func (r *run) playStep(s step) error {
 		time.Sleep(sweepTime - time.Second) // the promotions have taken the rest
 	}
 	r.replace(s.late)
+	if s.fault == stop {
+		if err := r.checkBeginOfStop(s.node); err != nil {
+			return err
+		}
+	}
 	err := r.check(event{name: string(s.fault), fault: s.fault, node: s.node}, func() error { return r.strike(s) })
 	if err != nil || !s.fault.endsNode() {
 		return err
 	}
 	return r.check(event{name: "return after " + string(s.fault)}, func() error { return r.revive(s) })
+}
+
+// checkBeginOfStop judges the first seconds of a stop. The holder's connections drain, so for them it is
+// a planned move. Any other node may end at once.
+func (r *run) checkBeginOfStop(node int) error {
+	if node != r.holder {
+		return r.beginStop(node)
+	}
+	return r.check(event{name: "drain of a stop", fault: transfer}, func() error { return r.beginStop(node) })
 }
 
 // replace gives each of the streams a new connection.
