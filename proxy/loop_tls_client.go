@@ -86,6 +86,7 @@ func (l *loop) rejectHandshake(c *conn, hello []byte, err error) {
 		f.logFinalDot(c.client)
 	}
 	l.engine.debugConn("no handshake", f, int(c.number), c.client, slog.Any("err", err))
+	f.logRefusedCertificate(c.client, err)
 	f.logHint(expectsTLS, c.client, tlsHint(err, hello))
 	l.closeWithCause(c, f.reject(why, c.client))
 }
