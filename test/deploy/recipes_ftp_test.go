@@ -3,6 +3,7 @@
 package deploy
 
 import (
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -54,6 +55,19 @@ func (u *ftpUser) logIn() {
 	u.command("USER anonymous", 230)
 }
 
+// startTLS opens a control connection with TLS. The result resumes its session.
+func (u *ftpUser) startTLS() *tls.Config {
+	u.s.t.Helper()
+	c, err := u.dial(21)
+	must(u.s.t, err)
+	u.control = textproto.NewConn(c)
+	u.command("", 220)
+	u.command("AUTH TLS", 234)
+	config := &tls.Config{ServerName: "localhost", InsecureSkipVerify: true, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
+	u.control = textproto.NewConn(tls.Client(c, config))
+	return config
+}
+
 // passive makes the server wait at a data port, and returns that.
 func (u *ftpUser) passive() int {
 	u.s.t.Helper()
@@ -93,6 +107,8 @@ func TestRecipeForPassiveFTP(t *testing.T) {
 	s := newRecipeSite(t, "Passive FTP", "vsftpd")
 	// Against the recipe, both servers use the same few data ports at once, so that any move shows.
 	settings := strings.Replace(first(t, "(?ms)^## Passive FTP$.*?^```ini\n(.*?)^```$", docsPage(t, "recipes.md")), "21049", "21009", 1)
+	settings = strings.Replace(settings, "/etc/vsftpd.pem", rig.WriteFile(t, s.Dir, "vsftpd.pem", rig.Certificate(t)), 1)
+	noTickets := rig.WriteFile(t, s.Dir, "openssl.cnf", first(t, "(?ms)^## Passive FTP$.*?^```text\n(.*?)^```$", docsPage(t, "recipes.md")))
 	var users []*ftpUser
 	for n := range 10 {
 		users = append(users, &ftpUser{s: s, number: n + 1})
@@ -103,9 +119,9 @@ func TestRecipeForPassiveFTP(t *testing.T) {
 		for _, u := range users {
 			must(t, os.WriteFile(filepath.Join(root, fmt.Sprint(u.number)), fmt.Appendf(nil, "user %d on %s", u.number, host), 0o644))
 		}
-		s.startServer("vsftpd", rig.WriteFile(t, s.Dir, host+".conf", settings+fmt.Sprintf(
+		s.startServer("env", "OPENSSL_CONF="+noTickets, "vsftpd", rig.WriteFile(t, s.Dir, host+".conf", settings+fmt.Sprintf(
 			"listen=YES\nlisten_address=%s\nanonymous_enable=YES\nno_anon_password=YES\nanon_root=%s\nsecure_chroot_dir=%[2]s\n"+
-				"ftp_username=daemon\nseccomp_sandbox=NO\nisolate=NO\nisolate_network=NO\nport_enable=NO\n", host, root)))
+				"ftp_username=daemon\nseccomp_sandbox=NO\nisolate=NO\nisolate_network=NO\nport_enable=NO\nallow_anon_ssl=YES\n", host, root)))
 	}
 	s.rewrite("21000-21100", "21000-21009")
 	s.startWithoutWarnings()
@@ -150,4 +166,27 @@ func TestRecipeForPassiveFTP(t *testing.T) {
 	}
 	round()
 	s.clientGets([]string{"curl", "-sS", "ftp://10.0.0.10/1"}, "user 1 on")
+	s.clientGets([]string{"curl", "-sSk", "--ssl-reqd", "ftp://10.0.0.10/1"}, "user 1 on")
+	wantNoStolenTransfer(t, s)
+}
+
+// wantNoStolenTransfer lets a stranger, who has a TLS session of his own, connect to a user's data port.
+func wantNoStolenTransfer(t *testing.T, s *site) {
+	t.Helper()
+	user, stranger := &ftpUser{s: s, number: 1}, &ftpUser{s: s, number: 1} // one address, for one server
+	user.startTLS()
+	user.command("USER anonymous", 230)
+	user.command("PBSZ 0", 200)
+	user.command("PROT P", 200)
+	session := stranger.startTLS()
+	stranger.command("FEAT", 211) // the ticket arrives before the reply
+	data, err := stranger.dial(user.passive())
+	must(t, err)
+	user.command("RETR 1", 150)
+	transfer := tls.Client(data, session)
+	if text, _ := io.ReadAll(transfer); len(text) > 0 {
+		t.Errorf("the stranger got %q", text)
+	}
+	transfer.Close() // vsftpd waits for that
+	user.command("", 522)
 }
