@@ -18,14 +18,19 @@ type ways struct {
 	passing    map[way]bool    // by `passthrough` or `@nontls`, in a listener that has TLS or http
 	usual      map[way]bool    // by any other route, or by `divert`
 	expectsTLS map[string]bool // the targets of `passthrough`
+	bySNI      map[string]bool // the targets of names in a listener without TLS and http, which get TLS too
 }
 
 func waysOf(v *state.View) ways {
-	all := ways{passing: map[way]bool{}, usual: map[way]bool{}, expectsTLS: map[string]bool{}}
+	all := ways{passing: map[way]bool{}, usual: map[way]bool{}, expectsTLS: map[string]bool{}, bySNI: map[string]bool{}}
 	for _, s := range v.Services {
+		readsOnlySNI := s.Listen.Text != "" && !s.HTTP.Heads && !s.TLS.Enabled()
 		for pattern, r := range s.Routes {
 			if r.Passthrough {
 				all.expectsTLS[r.To] = true
+			}
+			if readsOnlySNI && pattern != "*" && pattern != state.NonTLS {
+				all.bySNI[r.To] = true
 			}
 			if passes(s, pattern) {
 				all.passing[way{s.Name, r.To}] = true
@@ -62,6 +67,14 @@ func (c *checks) passingRoute(at position, from, to *state.Service) {
 		c.errorf(at, "%s: passthrough needs ssl_certificate or acme here; on a port of plain HTTP, add `redirect https` or remove the route", at.word)
 	default:
 		c.emptyTarget(at, to)
+	}
+}
+
+// decryptedWay refuses a way from a listener that ends TLS to servers that get TLS by a route of SNI.
+func (c *checks) decryptedWay(at position, from, to *state.Service) {
+	if from.TLS.Enabled() && c.ways.bySNI[to.Name] {
+		c.refusef(at, "%s would send plain text to service %s, whose servers get unopened TLS by another route: "+
+			"route a whole name there with passthrough, or use a second service with ssl_servers", at.word, to.Name)
 	}
 }
 

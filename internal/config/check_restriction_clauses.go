@@ -51,6 +51,8 @@ func (c *checks) whyNoAllowList(l state.List) string {
 // can still have a file's name or a bar.
 func (c *checks) clauseText(at position, condition state.Condition) {
 	switch text := condition.Text; {
+	case strings.HasPrefix(condition.Header, "!"):
+		c.refusef(at, "%s: ! would be part of the header's name; any client can send a header, so require a key with `auth bearer`", at.word)
 	case isInQuotes(text):
 		c.refusef(at, "%s: the quotes in %s would be part of the text: remove them, also around several words", at.word, text)
 	case slices.Contains([]string{".txt", ".lst", ".list"}, path.Ext(text)):

@@ -95,6 +95,13 @@ func TestCheckOfPassthrough(t *testing.T) {
 		{passing + "; service b; listen 444; route * vault" + vaultTarget, ""},
 		{passing + "; " + plainFront + "route vault.test vault; redirect https" + vaultTarget, ""},
 		{ssh + "; route ssh.test vault" + vaultTarget, ""},
+
+		// So do the servers of a name on a port without TLS and http.
+		{tlsFront + "route vault.test vault; service b; listen 444; route vault.test vault" + vaultTarget, "route vault.test would send plain text"},
+		{passing + "; service b; listen 444; route vault.test vault" + vaultTarget, ""},
+		{tlsFront + "route vault.test vault; service b; listen 444; route * vault" + vaultTarget, ""},
+		{tlsFront + "route vault.test vault; service b; listen 444; route @nontls vault" + vaultTarget, ""},
+		{tlsFront + "route vault.test vault; " + plainFront + "route vault.test vault" + vaultTarget, ""},
 	}
 	for _, front := range []string{passing, ssh} {
 		for _, line := range []string{"path /a deny", "auth basic /users", "body_max 1", "request_rate 1/1", ofStaff[2:]} {

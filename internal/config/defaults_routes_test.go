@@ -44,9 +44,9 @@ func TestCheckOfDefaultRoutes(t *testing.T) {
 	for text, want := range map[string]string{
 		web + "http\nservice other\nlisten 8081\nhttp\n":       "",
 		web + "server 0 address 10.0.0.2 port 80\n":            "2 error: defaults: route */a has no effect: no service that follows has listen and http",
-		web + "http\nredirect https\n":                         "6 warning: service web: route */a of defaults bypasses the redirect to HTTPS",
-		web + "http\nredirect to https://a.test$path\n":        "6 warning: service web: route */a of defaults bypasses the redirect",
-		web + "http\nroute * up\nservice up\nredirect https\n": "6 warning: service web: route */a of defaults bypasses the redirect",
+		web + "http\nredirect https\n":                         "6 error: service web: route */a of defaults bypasses the redirect to HTTPS",
+		web + "http\nredirect to https://a.test$path\n":        "6 error: service web: route */a of defaults bypasses the redirect",
+		web + "http\nroute * up\nservice up\nredirect https\n": "6 error: service web: route */a of defaults bypasses the redirect",
 		web + "http\nredirect to http://a.test$path\n":         "",
 		web + "http\nredirect https\nroute */a shop\n":         "",
 	} {

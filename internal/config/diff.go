@@ -129,7 +129,7 @@ func serviceLines(s *state.Service) (all []settingLine) {
 	}
 	restrictionSubjects := map[string]string{}
 	for _, r := range s.Restrictions {
-		restrictionSubjects[r.String()] = r.Subject()
+		restrictionSubjects[restrictionLine(r)] = r.Subject()
 	}
 	for line := range strings.Lines(b.String()) {
 		line = strings.TrimSuffix(line, "\n")

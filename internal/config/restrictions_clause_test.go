@@ -178,6 +178,8 @@ func TestFindingsAboutConditions(t *testing.T) {
 		{"service b path / deny if header User-Agent GPTBot CCBot", hint, "is one phrase"},
 		{`service b path / deny if header User-Agent "GPTBot"`, fault, "would be part of the text"},
 		{"service b path / deny if header User-Agent crawlers.txt", fault, "write `header User-Agent in crawlers.txt`"},
+		{"service b path / deny if header !X-Token", fault, "! would be part of the header's name"},
+		{"service b path / deny if header X-Token !a", "", ""},
 		{"service b path / deny if header User-Agent GPTBot|CCBot", fault, "not a regular expression"},
 		{`service b path / deny if header Sec-CH-UA "Bot";v=`, "", ""},
 		{"service b auth bearer /keys", hint, "no effect beside the same line without a condition"},

@@ -147,7 +147,7 @@ func (p *plan) judge(m *message) outcome {
 	return p.judgeChoice(m, last)
 }
 
-// mayLeaveMark reports whether m is the move that docs/known-problems.md describes for a one-way
+// mayLeaveMark reports whether m is the move that the reference describes for a one-way
 // sender. Without a check, UDP servers that were dead together leave the blacklist at different
 // moments, and the sender may go from one that is still on it to one that is not.
 func (p *plan) mayLeaveMark(m *message) bool {
