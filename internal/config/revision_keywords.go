@@ -45,7 +45,7 @@ var (
 		Arg{Name: "FILE", Type: TypePath}, optionalWord("check"), optionalWord(Anyway)))
 	replaceKeyword   = notOriginal(queryKeyword("replace", "replace files of the current revision, such as a certificate", Arg{Name: "NAME[=FILE] ...", Type: TypePath, list: true}, optionalWord(Anyway)))
 	editKeyword      = notOriginal(queryKeyword("edit", "edit the text of the current revision with $VISUAL or $EDITOR", optionalText("NAME"), optionalText("NAME=FILE ..."), optionalWord(Anyway)))
-	rollbackKeyword  = notOriginal(queryKeyword("rollback", "go back to revision N, by default the previous one", optionalText("N"), optionalText("keep"), optionalWord("check")))
+	rollbackKeyword  = notOriginal(queryKeyword("rollback", "go back to revision N, by default the previous one", optionalText("N"), optionalText("keep"), optionalWord("check"), optionalWord(Anyway)))
 	revisionsKeyword = notOriginal(queryKeyword("revisions", "list the revisions that are kept", optionalWord("show", "files", "drop"), optionalText("N"), optionalText("NAME")))
 )
 

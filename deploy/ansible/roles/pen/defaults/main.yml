@@ -6,6 +6,9 @@ pen_peers: "{{ pen_nodes | map('extract', hostvars, 'ansible_host') | list }}"
 pen_vip: ""
 # true: the services are in site.conf, which the role applies. false: they are in each pen.conf.
 pen_stored_config: false
+# true: make a change that pen would refuse, such as one that closes a port or undoes a penctl edit.
+# Give it for a single run, with -e pen_anyway=true.
+pen_anyway: false
 # The port of the service default; "" if pen_settings has only named services.
 pen_listen: 80
 # Each is NAME HOST:PORT [KEY VALUE ...]. One written as "address HOST port PORT" gets a number.

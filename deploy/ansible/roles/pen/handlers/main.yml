@@ -11,12 +11,12 @@
   when: not pen_started.changed
 
 - name: Reload
-  ansible.builtin.command: penctl /run/pen/ctl reload
+  ansible.builtin.command: penctl /run/pen/ctl reload {{ 'anyway' if pen_anyway | bool else '' }}
   throttle: 1
   when: not pen_started.changed
   changed_when: true
   # A node that has just restarted refuses until it has caught up.
   register: pen_reloaded
-  until: pen_reloaded.rc == 0
+  until: pen_reloaded.rc == 0 or 'if you mean it' in pen_reloaded.stdout
   retries: 10
   delay: 1

@@ -132,7 +132,7 @@
 
 # This is no handler, so that the next run repeats an apply that was refused.
 - name: Apply the services
-  ansible.builtin.command: penctl /run/pen/ctl apply /etc/pen/site.conf
+  ansible.builtin.command: penctl /run/pen/ctl apply /etc/pen/site.conf {{ 'anyway' if pen_anyway | bool else '' }}
   register: pen_applied
   changed_when: not pen_applied.stdout.startswith('no difference')
   run_once: true

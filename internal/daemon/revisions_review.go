@@ -1,0 +1,30 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+
+	"pen/internal/base/notice"
+	"pen/internal/node/review"
+	"pen/internal/node/revision"
+)
+
+// reviewDraft objects to what a draft would undo although its files have not seen it.
+func reviewDraft(ctx context.Context, request revision.Request, draft *revision.Draft) {
+	r := review.Of(ctx)
+	r.SetText(draft.Statements, nil)
+	for _, reason := range draft.Objections {
+		r.Object("", reason)
+	}
+}
+
+// tellOfDraft gives the notices of a draft, which may also explain a fault. After the refusal of a review
+// they would only name removals that have not happened.
+func tellOfDraft(ctx context.Context, draft *revision.Draft, result error) {
+	if _, isRefused := errors.AsType[*review.Refusal](result); isRefused {
+		return
+	}
+	for _, n := range draft.Notices {
+		notice.Tell(ctx, n)
+	}
+}
