@@ -61,6 +61,9 @@ func (s *site) settleStrangersIf(isSettled func(*stranger) bool) {
 // strangersAfter counts the strangers that may follow a visit to m in the table's order. A node keeps
 // the order of its own clients. Those of another node count from their replication.
 func (s *site) strangersAfter(visit time.Time, m *machine) (n int) {
+	// The previous wave counts too. The table takes a client's visits within a second for one, and a
+	// deferred visit waits for its node's next batch, which that of another anycast node may precede.
+	visit = visit.Add(-1500 * time.Millisecond)
 	for _, o := range s.strangers {
 		isLate := o.node != m && (o.settled.IsZero() || !o.settled.Before(visit))
 		if isLate || !o.came.Before(visit) {
