@@ -33,6 +33,16 @@ func (p *Proxy) Responses(service string) map[int]ResponseCounts {
 	return all
 }
 
+// RoutedResponses returns the counts of the requests that have arrived at a service's listener, and are among
+// the Responses of another service.
+func (p *Proxy) RoutedResponses(service string) ResponseCounts {
+	f := p.frontend(service)
+	if f == nil {
+		return ResponseCounts{}
+	}
+	return f.routed.Counts()
+}
+
 // omitUnusedBodyMax removes the counters of body_max from st if f has no limit and has refused no body.
 func (f *frontend) omitUnusedBodyMax(st *ServiceStats) {
 	reason := http1.FaultBodySize.String()

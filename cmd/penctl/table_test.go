@@ -86,7 +86,7 @@ b        -       tcp       0        0        0     500  0        open   -       
 			`
 10.0.0.101 in service default
   has server 1 web2 (10.0.0.2:80) for 12 min, by the hash of its address
-  came last 2 s ago; 14 connects, 48K sent to it, 1.2K received
+  came last 2 s ago; 14 connects, 48 kB sent to it, 1.2 kB received
   would get server 2 now, because the first choice is not available
   has 30 connections, among them 4, 17 (client closed) now
 10.0.0.101 in service web
@@ -95,7 +95,7 @@ b        -       tcp       0        0        0     500  0        open   -       
   has no connections now
 10.0.0.101 in service mail
   known, and has no server
-  came last 2 s ago; 0 connects, 0 sent to it, 0 received
+  came last 2 s ago; 0 connects, 0 B sent to it, 0 B received
   has no connections now
 `,
 		},
@@ -107,12 +107,12 @@ b        -       tcp       0        0        0     500  0        open   -       
 			`
 10.0.0.101 in service web
   has server 1 (10.0.0.2:80) for 12 min, by the hash of its address
-  came last 2 s ago; 14 connects, 48K sent to it, 1.2K received
+  came last 2 s ago; 14 connects, 48 kB sent to it, 1.2 kB received
   server 1 is up, and answers after 1.2 s; the others after <1 ms to 1.5 s
   would get server 1 now, the one that it has
   would be refused now: it connects too often (client_rate 100/10)
   was turned away 3 s ago: it connects too often
-  has connection 4 (the client does not take 66K that wait for it) now
+  has connection 4 (the client does not take 66 kB that wait for it) now
 10.0.0.101 in service mail
   not known
   would be refused now: access list office has "deny 10.0.0.0 255.0.0.0"

@@ -272,6 +272,7 @@ func (d *daemon) build(o proxy.Options, mayForward func() (packets, answers bool
 		ExamineFiles: d.examineFiles,
 		TextSecrets:  d.file.textSecrets,
 		Routing:      d.host.Routing,
+		SkipProbes:   d.host.Traffic != nil,
 	})
 	d.control = control.New(control.Options{
 		Handler: d.commands.Handle, Allow: d.controlACLPermits, Inherited: d.predecessor.controlSockets(), Takeover: d.takeoverHandler(), Log: d.log,

@@ -85,3 +85,34 @@ func TestAnyNodeReportsEvents(t *testing.T) {
 	}
 	awaitEvent(s.others(holder)[0], " node "+holder.Name+" holds the addresses again")
 }
+
+func (s *suite) awaitEvent(t *testing.T, n *lab.Node, want string) {
+	t.Helper()
+	poll.Until(t, rig.Patience, func() bool { return regexp.MustCompile(want).MatchString(s.ask(t, n, "events")) }, func() string {
+		return fmt.Sprintf("%s does not report %s\n%s", n.Name, want, s.ask(t, n, "events"))
+	})
+}
+
+func TestTheRecordIsTheSameOnAllNodes(t *testing.T) {
+	s := begin(t, "blacklist 3600")
+	asked := s.others(s.holder(t))[0]
+	s.ask(t, asked, "cluster", "transfer", s.others(s.holder(t))[1].Name)
+	s.stopNode(asked)
+	must(t, s.Start(asked))
+	s.awaitStatus(t, asked, rig.Patience, "3 of 3")
+	for _, n := range s.Nodes {
+		s.awaitEvent(t, n, ` command root@`+asked.Addr.String()+`: cluster transfer`)
+		if events := s.ask(t, n, "events"); strings.Count(events, "cluster transfer") != 1 {
+			t.Errorf("%s: want the order once:\n%s", n.Name, events)
+		}
+	}
+
+	holder := s.holder(t)
+	for i := range s.Servers {
+		s.ask(t, holder, "server", fmt.Sprint(i), "port", "9")
+	}
+	_, _, _ = s.Fetch(1) // to meet a closed port
+	for _, n := range s.Nodes {
+		s.awaitEvent(t, n, ` server default: server \d .* is down: .*refused`)
+	}
+}

@@ -273,7 +273,7 @@ auth basic `+rig.WriteFile(t, d.dir, "secret-users", "")+` except /secret-hook /
 		t.Fatal(err)
 	}
 	want := []facts.ProtectedPath{
-		{Path: "/", Access: facts.PathSignIn},
+		{Path: "/", Access: facts.PathSignIn, HasExceptions: true},
 		{Path: "/.git", Access: facts.PathClosed},
 		{Path: "/api", Access: facts.PathKey, Condition: "unless method OPTIONS"},
 		{Path: "/staff", Access: facts.PathListedClients},

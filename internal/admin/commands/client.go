@@ -83,6 +83,7 @@ func (h *Handler) writeClient(
 		h.writeRefusal(w, s, address, found)
 	}
 	h.writeSpeed(w, s, found.Server)
+	writeRequestRules(w, s)
 	if f := h.serviceFacts(h.Proxy, s); found.Refusal == "" &&
 		(f.Maintenance != "" || f.ErrorShare >= nearlyAll || f.Abandoned != "" || len(uncertifiedNames(&f)) > 0) {
 		fmt.Fprintf(w, " service_status %s", oneWord(f.Text))
@@ -95,7 +96,24 @@ func (h *Handler) writeClient(
 	w.WriteString(strings.Join(elsewhere, ""))
 }
 
-// Client returns the reply to `client` as structured data, with a description in sentences.
+// writeRequestRules writes what decides about each request, and so is beyond a lookup by address.
+func writeRequestRules(w *bufio.Writer, s *state.Service) {
+	closesAll := func(r state.Restriction) bool {
+		return r.Kind == state.RestrictDeny && r.Path == "" && r.Except == "" && r.When.IsZero()
+	}
+	switch {
+	case slices.ContainsFunc(s.Restrictions, closesAll):
+		w.WriteString(" paths closed")
+	case len(s.Restrictions) > 0:
+		w.WriteString(" paths restricted")
+	}
+	if s.HTTP.Cookie != "" && !s.HashesKey() {
+		fmt.Fprintf(w, " cookie %s", s.HTTP.Cookie)
+	}
+}
+
+// Client returns the reply to `client` as structured data, with a description in sentences. The services
+// that have met the client come first.
 func (h *Handler) Client(ctx context.Context, address string) (any, error) {
 	a, ok := config.ClientAddress(address)
 	if !ok {
@@ -115,9 +133,17 @@ func (h *Handler) Client(ctx context.Context, address string) (any, error) {
 	if !ok {
 		return nil, errors.New("there is no service")
 	}
+	var met, others []replies.Object
 	for _, s := range known["services"].([]replies.Object) {
 		s["text"] = replies.ClientText(s)
+		s["met"] = replies.HasMet(s)
+		if replies.HasMet(s) {
+			met = append(met, s)
+		} else {
+			others = append(others, s)
+		}
 	}
+	known["services"] = append(met, others...)
 	return known, nil
 }
 

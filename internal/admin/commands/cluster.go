@@ -15,7 +15,7 @@ func (h *Handler) finishClusterCommand(r request, err error) error {
 		return replyError(r.w, err)
 	}
 	if name := r.name(); name == "cluster transfer" || name == "cluster takeover" {
-		h.noteCommand(r)
+		h.noteMoveOrder(r)
 	}
 	h.Log.Info("cluster", "do", r.Args[0].Text, "member", r.arg(0), "by", r.by)
 	return nil

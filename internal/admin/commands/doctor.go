@@ -9,13 +9,13 @@ import (
 	"pen/internal/base/notice"
 )
 
-// examine answers `doctor`: the list of problems, with the local checks of all nodes run afresh,
-// and the findings of the probes that are too costly to run unasked.
+// examine answers `doctor`: the list of problems, with the probes of servers and the local checks of all
+// nodes run afresh, and the findings of the tests between the nodes.
 func (h *Handler) examine(ctx context.Context, r request) error {
 	report := h.doctor.Examine(ctx)
+	report.Unknown = append(report.Unknown, h.probeServers(ctx)...)
 	n, s := h.factsWithAllProblems(ctx, h.Proxy.Report())
 	n.Problems = append(n.Problems, h.unappliedFile(s, n.Problems)...)
-	report.Unknown = append(report.Unknown, addServerCauses(ctx, n, h.State.View())...)
 	report.Findings = s.withoutSymptoms(withProblems(report.Findings, n.Problems))
 	if n.Cluster != nil {
 		report.Checks += 4 // file, key, voters and survivor, which the list has

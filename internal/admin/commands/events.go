@@ -78,9 +78,18 @@ func (h *Handler) Events(ctx context.Context) (all []facts.Event, silent []strin
 
 func (m memberNode) nodeEvents(ctx context.Context) (all []facts.Event, silent []string) {
 	s := m.clusterStatus()
+	var explaining sync.WaitGroup
+	explaining.Go(func() { m.explainServerEvents(ctx, s) })
 	theirs, silent := m.eventsOfOthers(ctx, s)
-	own := m.ownEvents(s.name(s.Self.String()))
-	return slices.Concat(s.moveEvents(), m.nodeWatch.others.list(), own, theirs), silent
+	explaining.Wait()
+	all = slices.Concat(s.moveEvents(), m.nodeWatch.others.list(), m.ownEvents(s.name(s.Self.String())), theirs)
+	isOrder := func(e facts.Event) bool { return e.Kind == facts.EventCommand }
+	for _, e := range all {
+		if isOrder(e) {
+			m.moveOrders.merge(e) // an older node tells its own only when it is asked
+		}
+	}
+	return append(slices.DeleteFunc(all, isOrder), m.moveOrders.list()...), silent
 }
 
 // Limits for showing a change with many operations. `cluster log` has all of it.
@@ -131,7 +140,8 @@ func (h *Handler) ownEvents(node string) []facts.Event {
 			e.Text += " (seen by " + node + ")"
 		}
 	}
-	return slices.Concat(h.refusalEvents(node), problems, h.commandEvents.list(), h.nodeWatch.own.list())
+	orders := slices.DeleteFunc(h.moveOrders.list(), func(e facts.Event) bool { return e.Node != node })
+	return slices.Concat(h.refusalEvents(node), problems, orders, h.nodeWatch.own.list())
 }
 
 // refusalEvents returns this node's refusals: the last refused client for each service and reason.

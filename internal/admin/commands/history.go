@@ -45,16 +45,28 @@ func (h *Handler) recordHistory(ctx context.Context) {
 	h.outcomeWindow.Record(time.Now(), nil)
 	for step := 1; wait.Sleep(ctx, ticks.Until(history.Step)); step++ {
 		self, report := h.selfStatus(), h.Proxy.Report()
-		h.requestWindow.Record(time.Now(), h.requestCounts())
-		h.outcomeWindow.Record(time.Now(), h.outcomeCounts(report))
+		h.recordRequests(report, self.standsBy())
 		readings := h.readings(report)
 		h.history.Record(time.Now(), readings, !self.standsBy() && !self.Witness)
 		h.logProblems(report, readings)
-		h.kind.watchNodes()
+		h.kind.watchNodes(ctx)
 		// Ask between two samples: with equal clocks, the holder takes its own right now.
 		if step%copySteps == 0 && self.standsBy() && h.Local().Web != "" && wait.Sleep(ctx, history.Step/2) {
 			h.copyHistory(ctx)
 		}
+	}
+}
+
+// recordRequests samples the counters on which the verdicts about services and servers rest.
+func (h *Handler) recordRequests(from statsSource, standsBy bool) {
+	now, requests, outcomes := time.Now(), h.requestCounts(), h.outcomeCounts(from)
+	h.requestWindow.Record(now, requests)
+	h.outcomeWindow.Record(now, outcomes)
+	h.latestOfServers.Record(now, requests)
+	h.latestOfServices.Record(now, outcomes)
+	if standsBy { // another node has the later requests
+		h.latestOfServers.Forget(now.Add(-history.RequestWindow))
+		h.latestOfServices.Forget(now.Add(-history.RequestWindow))
 	}
 }
 
@@ -83,6 +95,7 @@ func (h *Handler) readings(from statsSource) []history.Reading {
 		for _, c := range responses {
 			whole.Requests = whole.Requests.Plus(requestsOf(&c))
 		}
+		whole.Requests = whole.Requests.Plus(h.routedRequests(s))
 		for i, f := range from.Servers(s.Name) {
 			if i >= len(s.Servers) || s.Servers[i] == (state.Server{}) {
 				continue

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/admin/facts"
+	"pen/proxy"
 )
 
 func TestEventsOfNodes(t *testing.T) {
@@ -74,5 +76,60 @@ func TestANodeCountsFromItsFirstReport(t *testing.T) {
 		if got := w.others.list(); (len(got) > 0) != fallsSilent {
 			t.Errorf("silent: %t: got %v, want an event only for the silence", fallsSilent, got)
 		}
+	}
+}
+
+func TestRepeatedInterruptionsAreOneEventAndAProblem(t *testing.T) {
+	var w nodeWatch
+	s := three()
+	s.Address.Held = true
+	retakeAfter := func(d time.Duration) {
+		s.Now = s.Now.Add(d)
+		s.Address.Since = new(s.Now)
+		w.note(s)
+	}
+	retakeAfter(0)
+	for i := 1; i <= 10; i++ {
+		retakeAfter(6 * time.Second)
+		if got, want := len(w.problems(s)) > 0, i >= minInterruptions; got != want {
+			t.Errorf("after %d interruptions, a problem: got %t, want %t", i, got, want)
+		}
+	}
+	retakeAfter(seriesGap)
+	if got := w.problems(s); len(got) > 0 {
+		t.Errorf("a single later interruption is a problem: %v", got)
+	}
+	resumed := s.self().Name + " holds the addresses again after an interruption"
+	if got, want := texts(w.own.list()), []string{resumed + " (10 in a row)", resumed}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAStandbyTakesTheReasonOfAFailureFromTheHolder(t *testing.T) {
+	var holder, standby serverEvents
+	now := time.Now()
+	for _, number := range []int{0, 1} {
+		standby.note(&proxy.ServerTransition{Service: "web", Server: number, Number: number, Address: "a", Down: true}, now)
+	}
+	standby.note(&proxy.ServerTransition{Service: "web", Address: "a"}, now)
+	holder.note(&proxy.ServerTransition{Service: "web", Address: "a", Down: true, Reason: "connection refused"}, now.Add(-time.Second))
+	standby.explain(holder.failures(true))
+	standby.explain(holder.failures(true))
+	want := []string{"web: server 0 (a) is down: connection refused", "web: server 1 (a) is down", "web: server 0 (a) is up"}
+	if got := texts(standby.list()); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAFlappingServerLeavesPlacesToMoves(t *testing.T) {
+	all := []facts.Event{{Kind: facts.EventMove}}
+	for range 200 {
+		all = append(all, facts.Event{Kind: facts.EventServer})
+	}
+	if got := facts.LatestEvents(all, 100); len(got) != 100 || got[0].Kind != facts.EventMove {
+		t.Errorf("got %d events from a %s, want 100 from the move", len(got), got[0].Kind)
+	}
+	if got := facts.LatestEvents(all, 1); got[0].Kind != facts.EventServer {
+		t.Errorf("the last event is a %s, want the server's", got[0].Kind)
 	}
 }

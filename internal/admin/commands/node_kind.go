@@ -22,7 +22,7 @@ type nodeKind interface {
 	// roleReport puts the node's role into words.
 	roleReport() roleReport
 	// watchNodes records what has happened to the nodes since the last call.
-	watchNodes()
+	watchNodes(context.Context)
 	// nodeEvents returns the ownEvents of all nodes, their comings and goings, and the moves of the
 	// addresses. silent lists the nodes that did not answer.
 	nodeEvents(context.Context) (all []facts.Event, silent []string)
@@ -56,7 +56,7 @@ func (s standaloneNode) nodeEvents(context.Context) (all []facts.Event, silent [
 	return s.ownEvents(""), nil
 }
 
-func (standaloneNode) watchNodes() {}
+func (standaloneNode) watchNodes(context.Context) {}
 
 func (standaloneNode) addClusterFacts(*facts.Node) *clusterStatus { return nil }
 

@@ -85,6 +85,12 @@ func (h *Handler) AnswerNode(ctx context.Context, what string) ([]byte, error) {
 		return json.Marshal(h.closes.report())
 	case what == askEvents:
 		return h.answerEvents()
+	case what == askServerFailures:
+		return json.Marshal(h.transitions.failures(true))
+	case what == askMoveOrders:
+		return json.Marshal(h.moveOrders.list())
+	case strings.HasPrefix(what, tellMoveOrder):
+		return h.answerMoveOrder(what[len(tellMoveOrder):])
 	case what == askFacts:
 		own, _ := h.ownFacts(h.Proxy.Report())
 		return json.Marshal(own)

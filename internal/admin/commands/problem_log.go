@@ -19,6 +19,7 @@ import (
 // trafficKinds are the kinds of problems that are derived from traffic.
 var trafficKinds = []facts.Kind{
 	facts.RequestsFail, facts.RequestsHang, facts.ClientsRefused, facts.ServiceFull, facts.ServerErrors, facts.ServerSlow,
+	facts.GatewayDown,
 }
 
 const (
@@ -210,5 +211,7 @@ func (h *Handler) logProblems(from statsSource, readings []history.Reading) {
 			present = append(present, serviceProblems(new(h.serviceFacts(from, s)))...)
 		}
 	}
+	// A stale verdict is what remains of an episode, and begins no other.
+	present = slices.DeleteFunc(present, func(p facts.Problem) bool { return p.Kind == facts.RequestsFail && !p.Severe })
 	h.problemLog.update(h.Log, present, now)
 }

@@ -17,7 +17,7 @@ import (
 // There is one list of problems, with three sources. To add a problem, give it a facts.Kind and
 // return it from one of them:
 //
-//	serviceProblems         what the facts of a service show (problems_service.go)
+//	serviceProblems         what the facts of a service show, its probes included (problems_service.go)
 //	clusterStatus.problems  what any node sees of the cluster (problems_cluster.go)
 //	Handler.nodeProblems    what only the node itself knows; the others ask it
 
@@ -47,6 +47,7 @@ func setProblems(n *facts.Node, c *clusterStatus, ofNodes []facts.Problem) {
 		}
 	}
 	ofCluster := len(all)
+	markUnservedGateways(n.Services)
 	for i := range n.Services {
 		all = append(all, serviceProblems(&n.Services[i])...)
 		all = append(all, certificateProblems(&n.Services[i], n.Time)...)
@@ -55,6 +56,7 @@ func setProblems(n *facts.Node, c *clusterStatus, ofNodes []facts.Problem) {
 	for i := range n.Services {
 		markService(&n.Services[i], all[:ofCluster], all[ofCluster:])
 	}
+	markUnservedTargets(n.Services)
 	markClosedRoutes(n.Services)
 	all = mergeExpiredFiles(all)
 	slices.SortStableFunc(all, func(a, b facts.Problem) int { return cmp.Compare(a.Level(), b.Level()) }) // critical, warning
@@ -112,7 +114,7 @@ func (h *Handler) nodeProblems(c *clusterStatus) (all []facts.Problem) {
 		}
 	}
 	if c != nil {
-		all = append(all, c.ownProblems()...)
+		all = slices.Concat(all, c.ownProblems(), h.nodeWatch.problems(c))
 		for i := range all {
 			all[i].Node = cmp.Or(all[i].Node, c.name(c.Self.String()))
 		}

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
+	"time"
 
 	"pen/internal/admin/facts"
 	"pen/internal/admin/history"
@@ -37,8 +39,14 @@ func clientProblem(s *facts.Service) (p facts.Problem, found bool) {
 		p.Why, p.Fix = "clients get an error", penctl+" no respond; for planned work: "+penctl+" maintenance"
 	case lacksServers(s) && noServerProblem(s).Severe, s.State == "full", len(uncertifiedNames(s)) > 0:
 		return p, false
+	case len(failingGateways(s)) > 0:
+		return gatewayProblem(s), true
 	case s.ErrorShare >= nearlyAll:
 		p.Kind, p.Text = facts.RequestsFail, fmt.Sprintf("%s%.0f %% of the latest requests failed", notServed, 100*s.ErrorShare)
+		if s.ErrorShareStale {
+			p.Severe = false
+			p.Text = strings.TrimPrefix(p.Text, notServed) + ", and none has come for 10 minutes"
+		}
 		p.Why = "the servers answer with 5xx, or not at all"
 		p.Fix = "check the servers' logs, and what they all depend on"
 	case s.Abandoned != "":
@@ -69,8 +77,7 @@ func addSettingFacts(f *facts.Service, v *state.View, s *state.Service) {
 	f.Responds, f.Routes, f.RouteStatuses = int(s.HTTP.Respond), map[string]string{}, map[string]int{}
 	f.DeniesAll = (s.HasServers() || len(s.Routes) > 0) && s.Abuse == nil && v.DeniesAll(s.ClientACL)
 	f.Maintenance, f.ProtectedPaths = maintenanceText(v, s), protectedPaths(s.Restrictions)
-	list := v.List(s.ClientACL)
-	f.ChecksClients = list != nil && len(list.Entries) > 0
+	f.ChecksClients = checksClients(v, s)
 	f.RedirectsToHTTPS = s.HTTP.RedirectPort != 0
 	for pattern, route := range s.Routes {
 		f.Routes[pattern] = route.To
@@ -88,6 +95,12 @@ func addSettingFacts(f *facts.Service, v *state.View, s *state.Service) {
 	for _, d := range s.Diverts {
 		f.Diverts = append(f.Diverts, facts.Divert{Condition: config.PublicCondition(d.Condition), Service: d.To, Status: fixedStatus(v.Service(d.To))})
 	}
+}
+
+// checksClients reports whether the client_acl of s has entries.
+func checksClients(v *state.View, s *state.Service) bool {
+	list := v.List(s.ClientACL)
+	return list != nil && len(list.Entries) > 0
 }
 
 // fixedStatus returns the status with which s answers every request, or 0. s may be nil.
@@ -124,6 +137,7 @@ func clientsKey(s *state.Service) history.Key    { return history.Key{Service: s
 func choicesKey(s *state.Service) history.Key    { return history.Key{Service: s.Name, Server: 2} }
 func abandonedKey(s *state.Service) history.Key  { return history.Key{Service: s.Name, Server: 3} }
 func widespreadKey(s *state.Service) history.Key { return history.Key{Service: s.Name, Server: 4} }
+func gatewayKey(s *state.Service) history.Key    { return history.Key{Service: s.Name, Server: 5} }
 
 // outcomes counts the requests that went to the servers of s, and the clients of s, with refusals as
 // errors. Each request also counts as a client: a few kept connections may carry all the traffic.
@@ -139,11 +153,27 @@ func (h *Handler) outcomes(s *state.Service, figures *proxy.ServiceStats) (reque
 		case "banned", "tls_revoked", "path", "auth", "misdirected": // the operator intends these refusals
 		case "no_server", "all_down", "tls_certificate":
 			// These are reported as problems of their own, which end with the repair.
+		case authUnavailable:
+			if len(s.Restrictions.Values(state.RestrictForward)) == 0 { // else see gatewayProblem
+				clients.Errors += n
+			}
 		default:
 			clients.Errors += n
 		}
 	}
 	return requests, clients
+}
+
+// authUnavailable is the reason for refusing a request whose credentials could not be checked.
+const authUnavailable = "auth_unavailable"
+
+// gatewayOutcomes counts the requests that s has got, with those that no gateway has judged as errors.
+func (h *Handler) gatewayOutcomes(s *state.Service, figures *proxy.ServiceStats) history.Requests {
+	all := history.Requests{Total: h.routedRequests(s).Total, Errors: figures.Refused[authUnavailable]}
+	for _, c := range h.responses(s) {
+		all.Total += c.Total()
+	}
+	return all
 }
 
 // choices counts the attempts to select a server for s. An attempt that found no server is an error.
@@ -167,26 +197,6 @@ func onlySelectiveServers(f *facts.Service, v *state.View, s *state.Service) boo
 	})
 }
 
-// markClosedRoutes reports a service without a listener as not served if all that route to it deny
-// everybody. The problem is theirs, and is listed once.
-func markClosedRoutes(all []facts.Service) {
-	open := map[string]bool{}
-	for i := range all {
-		for _, to := range all[i].Routes {
-			open[to] = open[to] || !all[i].DeniesAll
-		}
-		for _, d := range all[i].Diverts {
-			open[d.Service] = open[d.Service] || !all[i].DeniesAll
-		}
-	}
-	for i := range all {
-		s := &all[i]
-		if isOpen, routed := open[s.Name]; routed && !isOpen && s.Listen == "" && s.Maintenance == "" && s.Level != facts.Critical {
-			s.Level, s.Text = facts.Critical, notServed+"the services that route to it deny every client"
-		}
-	}
-}
-
 // outcomeCounts returns the outcomes of all services.
 func (h *Handler) outcomeCounts(from statsSource) map[history.Key]history.Requests {
 	all := map[history.Key]history.Requests{}
@@ -194,6 +204,7 @@ func (h *Handler) outcomeCounts(from statsSource) map[history.Key]history.Reques
 		figures := from.Stats(s.Name)
 		all[requestsKey(s)], all[clientsKey(s)] = h.outcomes(s, &figures)
 		all[choicesKey(s)] = h.choices(from, s, &figures, all[requestsKey(s)])
+		all[gatewayKey(s)] = h.gatewayOutcomes(s, &figures)
 		maps.Copy(all, waitSeries(s, h.Proxy.Waits(s.Name)))
 	}
 	return all
@@ -201,7 +212,13 @@ func (h *Handler) outcomeCounts(from statsSource) map[history.Key]history.Reques
 
 func (h *Handler) addOutcomeFacts(from statsSource, f *facts.Service, s *state.Service, figures *proxy.ServiceStats) {
 	requests, clients := h.outcomes(s, figures)
-	f.ErrorShare = h.outcomeWindow.LatestErrorShare(requestsKey(s), requests, minJudgedRequests)
+	if o := h.latestOfServices.Outcomes(requestsKey(s), requests, time.Now()); o.Count >= minJudgedRequests {
+		f.ErrorShare = o.ErrorShare
+		f.ErrorShareStale = o.ErrorShare > 0 && o.Idle > staleVerdict
+	}
+	if len(s.Restrictions.Values(state.RestrictForward)) > 0 {
+		f.GatewayErrorShare = h.outcomeWindow.LatestErrorShare(gatewayKey(s), h.gatewayOutcomes(s, figures), minJudgedRequests)
+	}
 	f.Abandoned = abandonedLevel(&h.outcomeWindow, s, h.Proxy.Waits(s.Name))
 	f.RefusedShare = h.outcomeWindow.LatestErrorShare(clientsKey(s), clients, minJudgedRequests)
 	if onlySelectiveServers(f, h.State.View(), s) {

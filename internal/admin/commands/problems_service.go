@@ -24,10 +24,14 @@ func servedText(f *facts.Service) string {
 		return f.Maintenance
 	case hindered:
 		return p.Text
+	case misunderstandsAll(f):
+		return notServed + "its servers do not understand what pen sends"
 	case len(uncertified) > 1:
 		return fmt.Sprintf("no valid certificate for %s and %d more", uncertified[0], len(uncertified)-1)
 	case len(uncertified) == 1:
 		return "no valid certificate for " + uncertified[0]
+	case f.Responds != 0 && len(f.Routes) == 0 && (len(f.ProtectedPaths) > 0 || f.ChecksClients):
+		return fmt.Sprintf("answers admitted requests with %d", f.Responds)
 	case f.Responds != 0 && len(f.Routes) == 0:
 		return fmt.Sprintf("answers every request with %d", f.Responds)
 	}
@@ -109,9 +113,13 @@ func serviceProblems(s *facts.Service) (all []facts.Problem) {
 				p.Why, p.Fix = failureAdvice(s, v)
 				addCheckPort(&p, v)
 			}
-		case failsRequests(v):
-			p.Kind, p.Text = facts.ServerErrors, fmt.Sprintf("server %s answered %.0f %% of %d requests in the last minute with 5xx, or not at all",
-				v.Label(), 100*v.Requests.ErrorShare, v.Requests.Recent)
+		case failsRequests(v), failsSlowRequests(v):
+			share := fmt.Sprintf("%.0f %% of its last %d requests", 100*v.Latest.ErrorShare, v.Latest.Count)
+			if failsRequests(v) {
+				share = fmt.Sprintf("%.0f %% of %d requests in the last minute", 100*v.Requests.ErrorShare, v.Requests.Recent)
+			}
+			p.Kind = facts.ServerErrors
+			p.Text = fmt.Sprintf("server %s answered %s with 5xx, or not at all", v.Label(), share)
 			p.Why = "it still gets clients, and they get errors"
 			p.Fix = "check the server's log"
 			if s.Usable > 1 && s.ErrorShare < nearlyAll { // otherwise no better server is left
@@ -124,9 +132,13 @@ func serviceProblems(s *facts.Service) (all []facts.Problem) {
 		default:
 			continue
 		}
+		if hasExplanation(v) { // the reason and the fix are guesses, which would now mislead
+			p.Why = ""
+			p.Fix = ""
+		}
 		all = append(all, p)
 	}
-	return all
+	return append(all, causeProblems(s)...)
 }
 
 func lacksServers(s *facts.Service) bool {

@@ -20,15 +20,21 @@ var pathAccess = map[state.RestrictionKind]facts.PathAccess{
 
 func protectedPaths(rules state.Restrictions) (paths []facts.ProtectedPath) {
 	for _, r := range rules {
-		if access, protects := pathAccess[r.Kind]; protects {
-			paths = append(paths, facts.ProtectedPath{Path: cmp.Or(r.Path, "/"), Access: access, Condition: publicCondition(r.When)})
+		access, protects := pathAccess[r.Kind]
+		if !protects {
+			continue
 		}
+		p := facts.ProtectedPath{Path: cmp.Or(r.Path, "/"), Access: access, Condition: conditionLabel(r.When), HasExceptions: r.Except != ""}
+		if r.Kind == state.RestrictForward {
+			p.Gateway = r.Value
+		}
+		paths = append(paths, p)
 	}
 	return slices.Compact(paths)
 }
 
-// publicCondition returns a clause without its list, file or text, which would show how to get past the line.
-func publicCondition(c state.Clause) string {
+// conditionLabel returns a clause without its list, file or text.
+func conditionLabel(c state.Clause) string {
 	c.Text = ""
 	c.File = ""
 	if c.Client != "" {

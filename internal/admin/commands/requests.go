@@ -46,8 +46,21 @@ func (h *Handler) requestCounts() map[history.Key]history.Requests {
 				all[history.Key{Service: s.Name, Server: server}] = requestsOf(&c)
 			}
 		}
+		if routed := h.routedRequests(s); routed.Total > 0 {
+			all[routedKey(s)] = routed
+		}
 	}
 	return all
+}
+
+// routedRequests counts the requests of the clients of s that count in its targets.
+func (h *Handler) routedRequests(s *state.Service) history.Requests {
+	return requestsOf(new(h.Proxy.RoutedResponses(s.Name)))
+}
+
+// routedKey is the series of routedRequests among those of the servers of s.
+func routedKey(s *state.Service) history.Key {
+	return history.Key{Service: s.Name, Server: state.MaxServers}
 }
 
 // addRequestFacts completes the facts of a service that gets HTTP requests, and of its servers.
@@ -64,7 +77,15 @@ func (h *Handler) addRequestFacts(f *facts.Service, s *state.Service) {
 	}
 	f.Requests = requestFacts(total, recent, perSecond)
 	for i := range f.Servers {
-		f.Servers[i].Requests = ofServers[f.Servers[i].Number]
+		v := &f.Servers[i]
+		v.Requests = ofServers[v.Number]
+		slot := s.Numbers.Slot(v.Number)
+		o := h.latestOfServers.Outcomes(history.Key{Service: s.Name, Server: slot}, requestsOf(new(responses[slot])), now)
+		v.Latest = facts.Latest{Count: o.Count, ErrorShare: o.ErrorShare, ClientErrorShare: o.ClientErrorShare, Stale: o.Idle > staleVerdict}
+	}
+	if routed := h.routedRequests(s); routed.Total > 0 {
+		grown, rate := h.requestWindow.Recent(routedKey(s), routed, now)
+		f.Routed = requestFacts(routed, grown, rate)
 	}
 }
 
@@ -78,11 +99,20 @@ func requestFacts(total, recent history.Requests, perSecond float64) *facts.Requ
 }
 
 // minJudgedRequests keeps a few requests for one broken page from making a server a problem.
-const minJudgedRequests = 10
+const minJudgedRequests = history.LatestCount
+
+// staleVerdict is the time without requests after which the last ones no longer prove an outage.
+const staleVerdict = 10 * time.Minute
 
 // failsRequests reports whether a server that gets clients has failed most of its recent requests.
 func failsRequests(v *facts.Server) bool {
 	return v.Condition.GetsClients() && v.Requests != nil && v.Requests.Recent >= minJudgedRequests && v.Requests.ErrorShare > 0.5
+}
+
+// failsSlowRequests reports whether a server that gets clients has failed nearly all of its latest requests,
+// which may be too few in a minute for failsRequests.
+func failsSlowRequests(v *facts.Server) bool {
+	return v.Condition.GetsClients() && v.Latest.Count >= minJudgedRequests && v.Latest.ErrorShare >= nearlyAll && !v.Latest.Stale
 }
 
 // responseMetrics reports a service's responses by server. There is no sum, since it would fall when

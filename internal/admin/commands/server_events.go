@@ -2,9 +2,11 @@ package commands
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -159,6 +161,56 @@ func (h *Handler) NoteView() {
 			}
 			l.note(&t, at)
 		}
+	}
+}
+
+// The state has no reason for a failed connect, so a standby asks the node that made it.
+
+// askServerFailures asks a node for its recent events about failed servers that have a reason, as JSON.
+const askServerFailures = "server failures"
+
+// explainTime is how long a failure's reason is asked for, and how far two nodes' times of it may differ.
+const explainTime = 30 * time.Second
+
+// isFailure reports whether e, an event of serverEvents, is of a server that has gone down.
+func isFailure(e *facts.Event) bool {
+	text := strings.TrimSuffix(e.Text, ": "+e.Why)
+	return strings.HasSuffix(text, ") is down")
+}
+
+// failures returns the failures of the last explainTime that have a reason, or those that lack one.
+func (l *serverEvents) failures(withReason bool) []facts.Event {
+	return slices.DeleteFunc(l.list(), func(e facts.Event) bool {
+		return !isFailure(&e) || (e.Why != "") != withReason || time.Since(e.Time) > explainTime
+	})
+}
+
+// explain gives each failure without a reason that of another node's event about the same server.
+func (l *serverEvents) explain(theirs []facts.Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := range l.last {
+		e := &l.last[i]
+		if e.Why != "" || !isFailure(e) {
+			continue
+		}
+		nearest := explainTime
+		for _, other := range theirs {
+			if apart := other.Time.Sub(e.Time).Abs(); other.Service == e.Service && other.Server == e.Server && apart < nearest {
+				nearest = apart
+				e.Why = other.Why
+			}
+		}
+		if e.Why != "" {
+			e.Text += ": " + e.Why
+		}
+	}
+}
+
+// explainServerEvents asks the other nodes for the reasons that this node's recent failures lack.
+func (h *Handler) explainServerEvents(ctx context.Context, s *clusterStatus) {
+	if len(h.transitions.failures(false)) > 0 {
+		h.transitions.explain(slices.Concat(askOthers[[]facts.Event](ctx, h, s, askServerFailures)...))
 	}
 }
 

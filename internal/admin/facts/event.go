@@ -25,7 +25,7 @@ type Event struct {
 	Service string    `json:"service,omitempty"`
 	Server  string    `json:"server,omitempty"` // its number, or emergency or abuse
 	Client  string    `json:"client,omitempty"` // the last client refused for that reason
-	Count   uint64    `json:"count,omitempty"`  // clients refused since that node began serving
+	Count   uint64    `json:"count,omitempty"`  // clients refused since that node began serving, or interruptions in a row
 	By      string    `json:"by,omitempty"`     // who has asked for it
 	To      string    `json:"to,omitempty"`     // the node to which the addresses have moved
 	Why     string    `json:"why,omitempty"`    // the reason in a word
@@ -40,28 +40,33 @@ type Event struct {
 }
 
 // LatestEvents returns at most n of these events, which are in the order of time. Any client can cause
-// refusals and problems, so those leave up to half of the places to the other kinds.
+// refusals and problems, so those leave up to half of the places to the other kinds. A server or a node may
+// come and go for hours, so all of these leave up to a quarter to moves and changes.
 func LatestEvents(all []Event, n int) []Event {
-	fromClients := func(e *Event) bool { return e.Kind == EventRefusal || e.Kind == EventProblem }
+	all = leavePlaces(all, n, n/2, EventRefusal, EventProblem)
+	all = leavePlaces(all, n, n/4, EventRefusal, EventProblem, EventServer, EventNode)
+	return all[max(len(all)-n, 0):]
+}
+
+// leavePlaces returns a copy of the events without the oldest of these kinds, so that of n places the others
+// get up to reserved.
+func leavePlaces(all []Event, n, reserved int, kinds ...string) []Event {
 	others := 0
 	for i := range all {
-		if !fromClients(&all[i]) {
+		if !slices.Contains(kinds, all[i].Kind) {
 			others++
 		}
 	}
-	places := n - min(others, n/2)
-	latest := []Event{}
-	for i := len(all) - 1; i >= 0 && len(latest) < n; i-- {
-		if fromClients(&all[i]) {
-			if places == 0 {
-				continue
-			}
-			places--
+	surplus := len(all) - others - (n - min(others, reserved))
+	kept := []Event{}
+	for _, e := range all {
+		if surplus > 0 && slices.Contains(kinds, e.Kind) {
+			surplus--
+			continue
 		}
-		latest = append(latest, all[i])
+		kept = append(kept, e)
 	}
-	slices.Reverse(latest)
-	return latest
+	return kept
 }
 
 // RefusalText explains a reason for refusing clients, given by the name of its counter.

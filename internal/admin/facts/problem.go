@@ -67,6 +67,7 @@ const (
 	ForcedChanges  Kind = "forced_changes"
 	AddressKept    Kind = "address_kept"
 	ClusterWarning Kind = "cluster_warning"
+	Interruptions  Kind = "interruptions"
 	DiskFull       Kind = "disk"
 
 	RevocationList Kind = "revocation_list"
@@ -90,6 +91,7 @@ const (
 	AllDenied      Kind = "all_denied"
 	RequestsFail   Kind = "requests_fail"
 	RequestsHang   Kind = "requests_hang"
+	GatewayDown    Kind = "gateway_down"
 	ClientsRefused Kind = "clients_refused"
 
 	DiscoveryFailed Kind = "discovery_failed"

@@ -17,3 +17,12 @@ type Requests struct {
 	// RedirectShare is the share of 3xx responses in the last minute.
 	RedirectShare float64 `json:"redirect_share,omitempty"`
 }
+
+// Latest describes the last ten requests of a server, however old they are, or all of the last 5 to 10 seconds
+// if those are more.
+type Latest struct {
+	Count            uint64  `json:"count"`
+	ErrorShare       float64 `json:"error_share,omitempty"`
+	ClientErrorShare float64 `json:"client_error_share,omitempty"`
+	Stale            bool    `json:"stale,omitempty"` // none has come for ten minutes
+}

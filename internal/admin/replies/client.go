@@ -25,7 +25,7 @@ func ClientText(s Object) (lines []string) {
 		} else {
 			say("has server %s%s", clientServer(s), sinceAndWhy(s))
 		}
-		say("came last %s; %v connects, %s sent to it, %s received", Ago(s["used"]), s["connects"], Size(s["sx"]), Size(s["rx"]))
+		say("came last %s; %v connects, %s sent to it, %s received", Ago(s["used"]), s["connects"], bytesText(s["sx"]), bytesText(s["rx"]))
 	}
 	if s["server_state"] != nil && s["server"] != "none" {
 		say("%s", serverSpeed(s))
@@ -34,6 +34,9 @@ func ClientText(s Object) (lines []string) {
 	case "denied", "none", "-":
 	default:
 		say("would get server %v now, %s", s["next"], reasons[why])
+	}
+	if cookie := s["cookie"]; cookie != nil {
+		say("a request with the cookie %v goes to that cookie's server instead", cookie)
 	}
 	if line := refusalText(s); line != "" {
 		say("%s", line)
@@ -46,6 +49,19 @@ func ClientText(s Object) (lines []string) {
 	}
 	say("has %s now", connections(s))
 	return lines
+}
+
+// HasMet reports whether one of the services parsed by Client knows the client, has a connection of it, or has
+// refused it.
+func HasMet(s Object) bool {
+	return s["known"] == "yes" || Count(s["conn"]) > 0 || s["refused"] != nil
+}
+
+// bytesText is Size with a unit, for a sentence.
+func bytesText(v any) string {
+	size := Size(v)
+	number := strings.TrimRight(size, "KMGTP")
+	return number + " " + strings.Replace(size[len(number):], "K", "k", 1) + "B"
 }
 
 // serverSpeed reports how the client's server is, and whether it is slower than the others.
@@ -69,6 +85,12 @@ func serverSpeed(s Object) string {
 func refusalText(s Object) string {
 	switch why := Text(s["refusal"]); why {
 	case "nothing":
+		switch s["paths"] {
+		case "closed":
+			return "may connect, but `path / deny` refuses its requests"
+		case "restricted":
+			return "may connect; the path and auth lines decide about each request"
+		}
 		return "nothing refuses it"
 	case "-": // an older pen, or direct server return
 		switch s["why"] {
@@ -119,9 +141,9 @@ func connections(s Object) string {
 		}
 		switch {
 		case c["client_owed"] != nil:
-			one += " (the client does not take " + Size(c["client_owed"]) + " that wait for it)"
+			one += " (the client does not take " + bytesText(c["client_owed"]) + " that wait for it)"
 		case c["server_owed"] != nil:
-			one += " (the server does not take " + Size(c["server_owed"]) + " that wait for it)"
+			one += " (the server does not take " + bytesText(c["server_owed"]) + " that wait for it)"
 		}
 		some = append(some, one)
 	}

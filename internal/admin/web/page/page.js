@@ -83,7 +83,29 @@ function bytesPerSecond(n) {
 }
 
 const colours = { ok: "good", warning: "warn", critical: "bad" };
-const serviceColour = (s) => (s.maintenance && s.level !== "critical" ? "planned" : colours[s.level]);
+const serviceNamed = (name) => latest?.services.find((s) => s.name === name);
+// targetsOf returns the services that a listener passes clients on to, without those that have no card.
+const targetsOf = (s) => [...new Set([...Object.values(s.routes ?? {}), ...(s.diverts ?? []).map((d) => d.service)])].map(serviceNamed).filter(Boolean);
+const serviceColour = (s) => (s.level !== "critical" && (s.maintenance || leadsOnlyToMaintenance(s)) ? "planned" : colours[s.level]);
+const serviceText = (s) => (s.level === "ok" && !s.maintenance && leadsOnlyToMaintenance(s) ? "its targets are in maintenance" : s.text);
+
+function leadsOnlyToMaintenance(s) {
+  const targets = targetsOf(s).filter((t) => !t.serverless);
+  return s.serverless && targets.length > 0 && targets.every((t) => t.maintenance);
+}
+
+// requestsOf returns the figures of all requests that a service gets, with those that it passes on to its targets.
+function requestsOf(s) {
+  const own = s.requests, routed = s.routed_requests;
+  if (!own || !routed) return own;
+  const recent = own.recent + routed.recent;
+  const mean = (key) => ((own[key] ?? 0) * own.recent + (routed[key] ?? 0) * routed.recent) / (recent || 1);
+  return {
+    recent, per_second: own.per_second + routed.per_second,
+    error_share: mean("error_share"), client_error_share: mean("client_error_share"), response_time_us: mean("response_time_us"),
+  };
+}
+
 // Green says that a check has passed. Of a server without one, pen knows only that no client has failed.
 const hasNoCheck = (v) => v.condition.state === "up" && v.check === "none";
 const checkedColour = ({ condition: c, presumed_role }) => (c.state === "up" || c.replica || presumed_role ? "good" : c.state === "failed" || c.state === "silent" ? "bad" : "warn");
@@ -104,7 +126,7 @@ function markErrors(e, requests) {
 // byName calls the servers in a text of the API by their names. Scripts read those texts, so they have numbers:
 // "server 2 (web3, 10.0.1.3:80)", or just "server 2", which is looked up if the text is about a service as it is now.
 function byName(text, service) {
-  const servers = latest?.services.find((s) => s.name === service)?.servers ?? [];
+  const servers = serviceNamed(service)?.servers ?? [];
   return text.replace(/\b(server) \d+ \(([a-z][\w.-]*), /gi, "$1 $2 (").replace(/\bserver (\d+)(?: ([\w.-]+)(?= \())?(?![\w.])/g, (whole, number, next) => {
     const name = servers.find((v) => v.number === +number)?.name;
     return !name ? whole : next === name ? `server ${name}` : whole.replace(number, name);
@@ -221,7 +243,8 @@ const lacksFigures = (n) => Boolean(n.cluster?.holder && n.cluster.holder !== n.
 // headline returns the state of all in a few words, and the problem that it stands for, if any.
 function headline(n) {
   const severe = n.problems.filter((p) => p.severe);
-  const services = n.services.filter((s) => s.level === "critical");
+  const onlyPassesOn = (s) => s.unserved_targets && !severe.some((p) => p.service === s.name);
+  const services = n.services.filter((s) => s.level === "critical" && !onlyPassesOn(s));
   if (severe.length && !severe[0].service) return [capital(severe[0].text), severe[0]];
   if (services.length > 1) return [`${services.length} of ${n.services.length} services do not serve all clients`];
   if (services.length) {
@@ -233,7 +256,7 @@ function headline(n) {
   if (n.checking) return ["Checking"];
   const unrouted = n.problems.find((p) => p.kind === "route" && p.node === n.cluster?.holder);
   if (unrouted) return [`${unrouted.node} holds the address, but ${unrouted.text}`, unrouted];
-  const refusing = n.problems.find((p) => p.kind === "clients_refused" || p.kind === "fixed_response");
+  const refusing = n.problems.find((p) => p.kind === "clients_refused" || p.kind === "fixed_response" || p.kind === "requests_fail");
   if (refusing) return [`${refusing.service}: ${refusing.text}`, refusing];
   const planned = n.services.filter((s) => s.maintenance);
   if (planned.length) return [(planned.length > 1 ? `${planned.length} of ${n.services.length} services are in maintenance` : `${planned[0].name}: ${planned[0].maintenance}`) + warnings];
@@ -333,20 +356,24 @@ function newRow(s) {
 
 function showRow(row, s) {
   const [who, how, servers, connections, requests, errors] = row.children;
-  paint(row, s.text === "served" ? "sound" : "");
+  paint(row, serviceText(s) === "served" ? "sound" : "");
   tellAddress(who.children[1], listener(s));
-  tell(how.children[0], s.text);
+  tell(how.children[0], serviceText(s));
   paint(how.children[0], "state " + serviceColour(s));
-  showLabels(servers, s.servers.map((v) => {
-    const { state, replica, unchecked } = v.condition;
-    const flaw = state === "up" && (v.requests?.error_share > 0.5 ? "errors" : v.slow ? "slow" : unchecked && "unchecked");
-    const note = flaw || v.presumed_role || (replica ? "replica" : state !== "up" ? state : v.backup ? "backup" : hasNoCheck(v) && "no check");
-    return [(v.name || v.address) + (note ? ": " + note : ""), flaw ? "warn" : serverColour(v)];
-  }), 8);
+  const targets = targetsOf(s).map((t) => [`→ ${t.name}${t.level === "critical" ? ": not served" : ""}`, serviceColour(t)]);
+  showLabels(servers, [...s.servers.map(serverLabel), ...targets], 8);
+  const http = requestsOf(s);
   tell(connections, count(s.connections));
-  tell(requests, rate(s.requests?.per_second ?? null));
-  tell(errors, errorShare(s.requests));
-  markErrors(errors, s.maintenance ? null : s.requests);
+  tell(requests, rate(http?.per_second ?? null));
+  tell(errors, errorShare(http));
+  markErrors(errors, s.maintenance ? null : http);
+}
+
+function serverLabel(v) {
+  const { state, replica, unchecked } = v.condition;
+  const flaw = state === "up" && (v.cause ? "wrong protocol" : v.requests?.error_share > 0.5 ? "errors" : v.slow ? "slow" : unchecked && "unchecked");
+  const note = flaw || v.presumed_role || (replica ? "replica" : state !== "up" ? state : v.backup ? "backup" : hasNoCheck(v) && "no check");
+  return [(v.name || v.address) + (note ? ": " + note : ""), flaw ? "warn" : serverColour(v)];
 }
 
 // Services, and their servers.
@@ -357,7 +384,12 @@ function certificateLabel(c, now) {
   return [`${c.name}: expires in ${since(c.expires, now)}`, c.failures ? "warn" : "good"];
 }
 
-const targetLabel = (condition, service, status) => [`${condition} → ${service}${status ? ` (status ${status})` : ""}`, ""];
+function targetLabel(condition, service, status) {
+  const target = serviceNamed(service);
+  const isGuarded = target?.protected_paths || target?.checks_clients;
+  const note = status ? ` (status ${status}${isGuarded ? " if admitted" : ""})` : "";
+  return [`${condition} → ${service}${note}`, target && target.level !== "ok" ? colours[target.level] : ""];
+}
 
 function routeLabel(s, pattern, to) {
   if (s.passthrough?.includes(pattern)) return [`${pattern} → ${to} (passthrough)`, ""];
@@ -379,7 +411,11 @@ function checkLabels(s) {
 
 const accessWords = { closed: "closed", listed_clients: "listed clients only", sign_in: "needs a sign-in", key: "needs a key" };
 const conditionWords = (condition) => (condition ? ` ${condition.replace(/^(if|unless) client$/, "$1 the client is listed").replace(/^if header (.*)/, "depending on the header $1")}` : "");
-const pathLabel = ({ path, access, condition }) => [`${path === "/" ? "all paths" : path}: ${accessWords[access] ?? access}${conditionWords(condition)}`, ""];
+
+function pathLabel({ path, access, condition, has_exceptions }) {
+  const exceptions = has_exceptions ? ", with exceptions" : "";
+  return [`${path === "/" ? "all paths" : path}: ${accessWords[access] ?? access}${conditionWords(condition)}${exceptions}`, ""];
+}
 
 function showSetup(e, s, n) {
   const groups = [
@@ -415,7 +451,7 @@ function showService(e, s, n) {
   const [name, state, where] = header.children;
   e.id = "service-" + s.name;
   tell(name, serviceName(s));
-  tell(state, s.text);
+  tell(state, serviceText(s));
   paint(state, "state " + serviceColour(s));
   tell(where, listener(s));
 
@@ -426,7 +462,9 @@ function showService(e, s, n) {
     ["traffic", bytesPerSecond(newest(whole.bytes))],
     ["known clients", count(s.clients)],
   ];
-  const http = s.requests;
+  const ofTargets = targetsOf(s).filter((t) => !t.serverless).map((t) => newest(seriesOf(t.name, -1).bytes));
+  if (ofTargets.length) figures.splice(s.serverless ? 2 : 3, s.serverless ? 1 : 0, ["traffic of its targets", bytesPerSecond(ofTargets.reduce((sum, n) => sum + n))]);
+  const http = requestsOf(s);
   if (http) {
     figures.unshift(["requests per second", rate(http.per_second)], ["errors in 1 min", errorShare(http), s.maintenance ? null : http], ["response time", responseTime(http)]);
     if (http.client_error_share) figures.splice(2, 0, ["4xx in 1 min", percent(http.client_error_share)]);
@@ -580,9 +618,24 @@ function distrust(why) {
 function showLink() {
   tell($("link"), !doubt ? "live" : latest ? `no update for ${span((Date.now() - heard) / 1000)}: data is stale` : "connecting");
   paint($("link"), doubt && latest ? "lost" : "");
+  $("unlock").hidden = !locked;
 }
 
-const unreachable = "Unknown: this node sends no updates";
+let locked = false; // the node shows nothing without a token
+
+// lose reports a stream that has failed. A stream does not say why, so a plain request finds out whether the node
+// now wants a token. It omits credentials, or the browser would open its dialog at every attempt.
+async function lose() {
+  const explain = () => distrust(locked ? "Unknown: this page now needs a token" : "Unknown: this node sends no updates");
+  explain();
+  const reply = await fetch("/icon.svg", { credentials: "omit", cache: "no-store", signal: AbortSignal.timeout(1000 * patience) }).catch(() => null);
+  if (!doubt || document.hidden) return; // the stream is back, or no longer wanted
+  locked = reply?.status === 401 || reply?.status === 403;
+  explain();
+}
+
+// The browser asks for the token when it loads the page.
+$("unlock").onclick = () => location.reload();
 
 function receive(n) {
   if (n.time === latest?.time) return; // a new stream begins with the node's last update, however old
@@ -591,6 +644,7 @@ function receive(n) {
   heard = Date.now();
   expectUpdate(1);
   doubt = "";
+  locked = false;
   render();
   showLink();
   if (first) $(location.hash.slice(1))?.scrollIntoView(); // the element did not exist when the page was loaded
@@ -607,7 +661,7 @@ function listen() {
   expectUpdate(1);
   stream = new EventSource("/live");
   stream.onmessage = (m) => receive(JSON.parse(m.data));
-  stream.onerror = () => distrust(unreachable);
+  stream.onerror = lose;
   stream.addEventListener("pause", (m) => expectUpdate(+m.data));
   stream.addEventListener("history", (m) => showHistory(JSON.parse(m.data)));
   stream.addEventListener("events", (m) => showEvents(JSON.parse(m.data)));
@@ -617,7 +671,7 @@ setInterval(() => {
   if (document.hidden) return;
   showLink();
   if (Date.now() < deadline) return;
-  distrust(unreachable);
+  lose();
   listen();
 }, 1000);
 
@@ -646,8 +700,17 @@ $("client").onsubmit = async (event) => {
   // The browser would take "", "." and ".." for parts of the path.
   const said = /^\.*$/.test(address) ? { error: "Enter the IP address of a client." } : await ask("client/" + encodeURIComponent(address));
   if (said.error) answer.replaceChildren(el("p", "wrong", said.error));
-  else answer.replaceChildren(...said.services.map((s) => el("div", "", el("h3", "", `${said.client} in service ${s.service}`), el("ul", "", ...s.text.map((line) => el("li", "", byName(line, s.service)))))), el("small", "", said.note || ""));
+  else answer.replaceChildren(...clientBlocks(said), el("small", "", said.note || ""));
 };
+
+// clientBlocks returns a block for each service. If some have met the client, the others are folded away.
+function clientBlocks({ client, services }) {
+  const block = (s) => el("div", "", el("h3", "", `${client} in service ${s.service}`), el("ul", "", ...s.text.map((line) => el("li", "", byName(line, s.service)))));
+  const met = services.filter((s) => s.met), others = services.filter((s) => !s.met);
+  if (met.length === 0 || others.length === 0) return services.map(block);
+  const summary = el("summary", "", others.length === 1 ? "1 service has not met it" : `${others.length} services have not met it`);
+  return [...met.map(block), el("details", "", summary, ...others.map(block))];
+}
 
 // Actions. The token is in this variable and nowhere else.
 
@@ -694,7 +757,7 @@ $("token").querySelector("form").onsubmit = async (event) => {
   token = secret;
   $("secret").value = "";
   document.body.classList.add("acting");
-  tell($("sign"), `${who.name}: sign out`);
+  $("sign").replaceChildren(el("span", "", who.name), ": sign out");
   $("token").close();
 };
 
