@@ -316,7 +316,7 @@ server web2 {b}
 		got[s.Name] = fmt.Sprint(s.Level, " ", s.Scheme, " ", s.Requests != nil)
 	}
 	want := map[string]string{
-		"default": "ok http true", "blog": "ok http true", "spare": "ok tcp false",
+		"default": "warning http true", "blog": "ok http true", "spare": "ok tcp false",
 		"shop": "critical http true", "upload": "critical http true",
 	}
 	if fmt.Sprint(got) != fmt.Sprint(want) {

@@ -80,7 +80,7 @@ func gatewayProblem(s *facts.Service) facts.Problem {
 		Severe:  slices.ContainsFunc(s.ProtectedPaths, guardsAll) || s.GatewayErrorShare >= nearlyAll,
 		Service: s.Name,
 		Text:    "its gateway " + textfmt.Or(names) + " gives no verdict",
-		Why:     "the requests that `auth forward` checks get status 503",
+		Why:     "the requests that need its verdict get status 503",
 		Fix:     fmt.Sprintf("penctl service %s servers shows the state of the gateway", names[0]),
 	}
 	if p.Severe {
