@@ -19,8 +19,7 @@ import (
 )
 
 const (
-	// tryQuery asks a node for its preflight.Verdict. The index of the proposer's view and the
-	// command follow.
+	// tryQuery asks a node for its preflight.Verdict. A result of requestFor follows.
 	tryQuery = "try-change "
 	// tryTimeout is how long a change waits for the verdicts.
 	tryTimeout = 2 * time.Second
@@ -64,7 +63,7 @@ func (d *daemon) checkOnAllNodes(ctx context.Context, c state.Command) error {
 func (m *member) tryOnNodes(ctx context.Context, c state.Command, own preflight.Verdict) []preflight.NodeVerdict {
 	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()
-	request, _ := c.Append(binary.AppendUvarint(nil, m.node.View().Index)) // the commit reports an error
+	request := m.requestFor(c)
 	nodes := slices.DeleteFunc(slices.Clone(m.node.Status().Members), func(n cluster.MemberStatus) bool { return n.Role == cluster.RoleWitness })
 	all := make([]preflight.NodeVerdict, len(nodes))
 	var asking sync.WaitGroup
@@ -115,16 +114,7 @@ func candidacyOf(n cluster.MemberStatus) preflight.Candidacy {
 
 // answerTry answers tryQuery.
 func (d *daemon) answerTry(ctx context.Context, request []byte) ([]byte, error) {
-	index, n := binary.Uvarint(request)
-	c, err := state.Decode(request[max(n, 0):])
-	if err := errors.Join(err, d.Ready()); err != nil {
-		return nil, err
-	}
-	behind, cancel := context.WithTimeout(ctx, tryTimeout/4)
-	defer cancel()
-	_ = wait.Until(behind, 5*time.Millisecond, func() bool { return d.state.View().Index >= index }) // an older view usually does too
-	before := d.state.View()
-	after, err := before.Preview(c)
+	before, after, err := d.previewRequest(ctx, request)
 	if err != nil {
 		return nil, err
 	}
@@ -132,4 +122,26 @@ func (d *daemon) answerTry(ctx context.Context, request []byte) ([]byte, error) 
 		return json.Marshal(preflight.Verdict{Fails: err.Error()})
 	}
 	return json.Marshal(d.process(ctx, before).Try(d.revisions.WithFiles(after)))
+}
+
+// requestFor encodes a change about which another node is asked: the index of this node's view, and the
+// command.
+func (m *member) requestFor(c state.Command) []byte {
+	request, _ := c.Append(binary.AppendUvarint(nil, m.node.View().Index)) // the commit reports an error
+	return request
+}
+
+// previewRequest returns the settings before and after the change in a result of requestFor.
+func (d *daemon) previewRequest(ctx context.Context, request []byte) (before, after *state.View, err error) {
+	index, n := binary.Uvarint(request)
+	c, err := state.Decode(request[max(n, 0):])
+	if err := errors.Join(err, d.Ready()); err != nil {
+		return nil, nil, err
+	}
+	behind, cancel := context.WithTimeout(ctx, tryTimeout/4)
+	defer cancel()
+	_ = wait.Until(behind, 5*time.Millisecond, func() bool { return d.state.View().Index >= index }) // an older view usually does too
+	before = d.state.View()
+	after, err = before.Preview(c)
+	return before, after, err
 }

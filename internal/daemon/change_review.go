@@ -19,6 +19,10 @@ func (d *daemon) checkProposal(ctx context.Context, c state.Command) (state.Comm
 	if r == nil || !slices.ContainsFunc(c.Ops, changesSettings) {
 		return c, nil
 	}
+	// Only now, since a change that the nodes do not allow must run no program, and send no password.
+	if err := d.objectToOutages(ctx, r, c); err != nil {
+		return c, err
+	}
 	overridden, err := r.Conclude(ctx)
 	if overridden {
 		c = markOverridden(c)

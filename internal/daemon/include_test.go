@@ -23,7 +23,7 @@ const changesByHand = "timeout 11 / roundrobin / acl 1 deny 10.0.0.0/8 / client_
 func TestSavedFileRestoresTheSettings(t *testing.T) {
 	for _, dataDir := range []string{"", "somewhere"} {
 		for _, back := range []string{"include", "reload"} {
-			d := started(t, "listen 127.0.0.1:0 / tracking 9 / server 0 address 10.0.0.1 port 80 / service web", "--stubborn")
+			d := started(t, "listen 127.0.0.1:0 / tracking 9 / server 0 address 127.0.0.1 port 1 / service web", "--stubborn")
 			local := *d.local.Load()
 			local.DataDir = dataDir
 			d.local.Store(&local)

@@ -102,7 +102,7 @@ func (d *daemon) openMember(plan *config.Plan) error {
 	d.hooks = hooks{
 		beforeDrop: m.loadKernelPath, afterDrop: m.afterDrop, catchUp: m.catchUp, dropPorts: m.dropPorts, tryOnNodes: m.tryOnNodes,
 		configured: m.configured, reloading: m.prepareTracking, undoes: m.undoesPeerFile, reloaded: m.applyReloadedFile,
-		lacksQuorum: m.lacksQuorum, maySkipShared: m.maySkipShared,
+		lacksQuorum: m.lacksQuorum, maySkipShared: m.maySkipShared, tryOnHolder: m.tryOnHolder,
 	}
 	d.logs.SetNode(d.host.name())
 	o := d.proxyOptions(plan)
@@ -224,6 +224,8 @@ func (m *member) answerQuery(ctx context.Context, what string, d *daemon) ([]byt
 		return answerChallengeQuery(m.proxy, what), nil
 	case strings.HasPrefix(what, tryQuery):
 		return d.answerTry(ctx, []byte(what[len(tryQuery):]))
+	case strings.HasPrefix(what, triesQuery):
+		return d.answerTries(ctx, []byte(what[len(triesQuery):]))
 	case what == vipQuery:
 		return []byte(vipsText(*m.fileVIPs.Load())), nil
 	}

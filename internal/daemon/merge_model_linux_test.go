@@ -217,10 +217,13 @@ func (r *ruleTrial) observe() modelSettings {
 func (r *ruleTrial) take() string {
 	if r.stored {
 		lines := []string{baseSite, "ssl_certificate a.pem", r.file.text()}
+		command := "apply -"
 		if r.staff {
 			lines = append(lines, staffSite)
+		} else {
+			command += " anyway" // it may close the port of staffSite
 		}
-		return r.w.onSocket("apply -", r.w.site(lines...))
+		return r.w.onSocket(command, r.w.site(lines...))
 	}
 	r.w.writeFile(r.file.text())
 	return r.w.onSocket("reload", noUpload)

@@ -5,6 +5,7 @@ import (
 
 	"pen/internal/admin/metrics"
 	"pen/internal/config"
+	"pen/internal/node/outage"
 	"pen/internal/node/preflight"
 	"pen/internal/node/reload"
 	"pen/state"
@@ -53,6 +54,9 @@ type hooks struct {
 	catchUp func(context.Context)
 	// tryOnNodes returns each cluster node's verdict on a change, given this node's own verdict.
 	tryOnNodes func(context.Context, state.Command, preflight.Verdict) []preflight.NodeVerdict
+	// tryOnHolder has the holder run a round of tries for a change. The results are nil if there is no other
+	// node to ask.
+	tryOnHolder func(context.Context, state.Command, triesRequest) ([]outage.Result, error)
 	// dropPorts keeps the kernel from answering on the given ports.
 	dropPorts func([]vip.Port)
 	// configured gets the result of applying the settings to the data plane.
@@ -77,6 +81,7 @@ var noHooks = hooks{
 	afterDrop:     func(*config.Local) (func() error, error) { return func() error { return nil }, nil },
 	catchUp:       func(context.Context) {},
 	tryOnNodes:    func(context.Context, state.Command, preflight.Verdict) []preflight.NodeVerdict { return nil },
+	tryOnHolder:   func(context.Context, state.Command, triesRequest) ([]outage.Result, error) { return nil, nil },
 	dropPorts:     func([]vip.Port) {},
 	configured:    func(error) {},
 	reloading:     func(*config.Local) error { return nil },

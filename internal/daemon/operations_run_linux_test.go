@@ -62,7 +62,7 @@ func (w *world) step(row string, f func()) {
 	f()
 	w.writeFile()
 	w.works("revert")
-	w.works("reload")
+	w.works("reload anyway") // it may remove what the row has served
 	if w.situation != single {
 		w.works("cluster undrain $SELF")
 		w.takeAddress()
@@ -102,6 +102,10 @@ func TestKeywordsByClusterState(t *testing.T) {
 }
 
 var changeLine = regexp.MustCompile(`(?m)^[-+] .*`)
+
+// servesWithoutAServer are the keywords with which a world counts as a working site, although its server is
+// dead. So taking them back needs the word anyway.
+var servesWithoutAServer = []string{"protocol", "dummy", "redirect", "respond"}
 
 func (w *world) tryKeyword(row keywordRow) {
 	k := config.Lookup(keywordOf(row.add))
@@ -150,11 +154,15 @@ func (w *world) tryKeyword(row keywordRow) {
 	if !strings.Contains(preview, "nothing was done\n") || !slices.Equal(changeLine.FindAllString(preview, -1), changeLine.FindAllString(reply, -1)) {
 		w.t.Errorf("%s: reload check replies %q, and reload %q", row.add, preview, reply)
 	}
+	reload := "reload"
+	if slices.Contains(servesWithoutAServer, k.Name) {
+		reload = "reload anyway"
+	}
 	w.writeFile(row.with, row.change)
-	apply("reload", row.add, row.change)
+	apply(reload, row.add, row.change)
 	w.writeFile(row.with)
 	if w.inForce() != without { // or the change was to the default
-		apply("reload", row.change, "")
+		apply(reload, row.change, "")
 	}
 	if row.fileOnly {
 		w.refuses(row.add, refusal{reason: "can only be set", wayOut: "in the configuration file"})

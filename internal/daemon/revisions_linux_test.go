@@ -193,7 +193,7 @@ func TestKeywordsInARevision(t *testing.T) {
 			os.Remove(filepath.Join(w.dir, name))
 		}
 		for i, row := range rows {
-			reply := w.onSocket("apply -", uploads[i])
+			reply := w.onSocket("apply - anyway", uploads[i]) // it takes the previous row back
 			if got := strings.ReplaceAll(w.ask("config"), state.StoredPrefix, ""); !w.hasLine(got, row.add) {
 				t.Errorf("%s: replies %q, and in force is\n%s", row.add, reply, got)
 			}

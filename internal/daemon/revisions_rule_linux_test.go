@@ -116,7 +116,7 @@ func TestAbsentAndDeletedCertificates(t *testing.T) {
 		}
 		w.revises("apply -", w.site(site), "revision 1\n")
 		w.remove("certs/b.test.pem")
-		w.revises("apply -", w.site(site), "- certs/b.test.pem\n", "without a certificate for b.test")
+		w.revises("apply -", w.site(site), "- certs/b.test.pem\n", "warning: b.test would have no certificate")
 		w.remove("certs")
 		w.revises("apply -", w.site(site), "no difference", "taken from the current revision: certs/a.test.pem")
 	})
@@ -139,10 +139,10 @@ func TestReplaceKeepsEachSiteItsCertificate(t *testing.T) {
 			w.revises("replace -", issue("mail.test", "old.test").lineage(), "no difference", "warning: /live/x/fullchain.pem is not installed")
 			w.wantStored("a.pem", www)
 			w.wantStored("b.pem", shop.both())
-			w.revises("replace -", oneFile(0, "a.pem", issue("www.test").both()), "without a certificate for old.test", "www.test lacks the chain")
+			w.revises("replace -", oneFile(0, "a.pem", issue("www.test").both()), "warning: old.test would have no certificate", "www.test lacks the chain")
 			w.revises("replace -", oneFile(0, "a.pem", issue("*.test").both()), "revision 4\n")
 			w.put("a.pem", issue("other.example").both())
-			w.revises("apply -", w.site(baseSite, "ssl_certificate a.pem b.pem"), "revision 5\n", "without a certificate for *.test")
+			w.revises("apply -", w.site(baseSite, "ssl_certificate a.pem b.pem"), "revision 5\n", "warning: *.test would have no certificate")
 		})
 	}
 }

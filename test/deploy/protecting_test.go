@@ -27,7 +27,8 @@ func (o *operator) inEtc(commands string) string {
 func (o *operator) applyExample(text string) {
 	o.t.Helper()
 	must(o.t, os.WriteFile(o.nodes[0].at("etc/site.conf"), []byte(text), 0o644))
-	if out := o.inEtc("penctl apply site.conf"); strings.Contains(out, "site.conf:") {
+	// The example replaces another site, whose port may close.
+	if out := o.inEtc("penctl apply site.conf anyway"); strings.Contains(out, "site.conf:") {
 		o.t.Errorf("the example has a warning:\n%s", out)
 	}
 }

@@ -212,7 +212,8 @@ func (w *world) disturb(r round) {
 	if r.reload != nil {
 		w.writeConfig(*r.reload)
 		w.reloadsBegun.Add(1)
-		if !w.await(func() bool { _, err := rig.Ask(w.block.Control(), "reload"); return err == nil }) {
+		// A server that is restarting must not have the reload refused.
+		if !w.await(func() bool { _, err := rig.Ask(w.block.Control(), "reload anyway"); return err == nil }) {
 			w.t.Error("no reply to reload")
 		}
 		w.reloadsDone.Add(1)

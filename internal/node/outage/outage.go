@@ -54,7 +54,10 @@ type Round func(ctx context.Context, side Side, services []string) []Result
 type Outage struct {
 	Service string // the service whose lines are at fault; the change may have removed it
 	Text    string
-	Unsure  bool // the old or the new servers could not be tried, so this is only worth a warning
+
+	// Unsure says that this is only worth a warning: some servers could not be tried, or a request is lost
+	// whose servers do not work now.
+	Unsure bool
 }
 
 // Find returns what a change would stop. It needs up to three rounds: for the new servers of the requests
@@ -71,7 +74,7 @@ func Find(ctx context.Context, c Change, round Round) []Outage {
 	first := try(After, heirsOf)
 	risks = slices.DeleteFunc(risks, func(r risk) bool { return r.hasWorkingHeir(first) })
 	old := try(Before, risk.oldServices)
-	risks = slices.DeleteFunc(risks, func(r risk) bool { return old[r.old].failed() })
+	risks = slices.DeleteFunc(risks, func(r risk) bool { return len(r.heirs) > 0 && old[r.old].failed() })
 	second := try(After, heirsOf)
 	risks = slices.DeleteFunc(risks, func(r risk) bool { return r.hasWorkingHeir(second) })
 
@@ -116,7 +119,7 @@ func report(risks []risk, old, heirs map[string]Result) (all []Outage) {
 		subjects[o] = append(subjects[o], subject)
 	}
 	for _, r := range risks {
-		unsure := old[r.old].Unsure
+		unsure := !old[r.old].passed()
 		if len(r.heirs) == 0 {
 			add(Outage{r.loss.service, r.loss.predicate, unsure}, r.loss.subject)
 			continue

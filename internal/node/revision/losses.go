@@ -16,8 +16,9 @@ import (
 // Losses returns a warning for each service that a change removes or renames, or that it leaves
 // without the certificate or the chain for a name, without a revocation list, or without one of its path
 // and auth lines. The views must have their files. Certificates that are not stored are read from this
-// machine.
-func Losses(before, after *state.View) (warnings []string) {
+// machine. With isReviewed, a name without a certificate gets no warning: package outage has judged that by
+// the requests that are served.
+func Losses(before, after *state.View, isReviewed bool) (warnings []string) {
 	wasRelayed, isRelayed := reachedWithoutHTTP(before), reachedWithoutHTTP(after)
 	for _, old := range before.Services {
 		now := after.Service(old.Name)
@@ -39,7 +40,7 @@ func Losses(before, after *state.View) (warnings []string) {
 		}
 		if old.TLS != now.TLS || old.Files != now.Files {
 			heir := tlsHeir(old, now, after)
-			warnings = slices.Concat(warnings, lostCertificates(old, heir, after), lostRevocations(old, heir))
+			warnings = slices.Concat(warnings, lostCertificates(old, heir, after, isReviewed), lostRevocations(old, heir))
 		}
 		if wasRelayed[old.Name] && !isRelayed[now.Name] && old.HasServers() && len(now.Restrictions) > 0 {
 			warnings = append(warnings, fmt.Sprintf("path and auth do not reach the connections that service %s has from before http: "+
@@ -103,7 +104,7 @@ func lostRestrictions(old, now *state.Service) (warnings []string) {
 	return warnings
 }
 
-func lostCertificates(old, now *state.Service, v *state.View) (warnings []string) {
+func lostCertificates(old, now *state.Service, v *state.View, isReviewed bool) (warnings []string) {
 	had, has := coverageOf(old, v), coverageOf(now, v)
 	var names, chains, awaited []string
 	for _, name := range slices.Sorted(maps.Keys(had)) {
@@ -124,7 +125,7 @@ func lostCertificates(old, now *state.Service, v *state.View) (warnings []string
 		warnings = append(warnings, fmt.Sprintf("the certificate for %s has yet to be issued, and a node that restarts until then has none: "+
 			"keep the old file in service %s until penctl certificates shows the new one", textfmt.And(awaited), now.Name))
 	}
-	if len(names) > 0 {
+	if len(names) > 0 && !isReviewed {
 		warnings = append(warnings, fmt.Sprintf("the change leaves service %s without a certificate for %s", now.Name, textfmt.And(names)))
 	}
 	if len(chains) > 0 {

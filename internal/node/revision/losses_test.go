@@ -24,7 +24,7 @@ func TestAChangeWarnsOfTheProtectionThatItMisses(t *testing.T) {
 		"from before http":                    {view("a", false, nil), view("a", true, basic("/users"))},
 		"penctl replace does not reach them":  {view("a", true, basic("stored:users")), view("a", true, basic("/users"))},
 	} {
-		if got := fmt.Sprint(Losses(change[0], change[1])); !strings.Contains(got, want) {
+		if got := fmt.Sprint(Losses(change[0], change[1], false)); !strings.Contains(got, want) {
 			t.Errorf("got %s, want %q", got, want)
 		}
 	}
@@ -49,7 +49,7 @@ func TestOnlyTheChangeToHTTPWarnsOfOlderConnections(t *testing.T) {
 		"another change":            {routed(true, "app", closed), routed(true, "app", closed), false},
 		"another, and without http": {routed(false, "app", closed), routed(false, "app", closed), false},
 	} {
-		if got := fmt.Sprint(Losses(c.before, c.after)); strings.Contains(got, "service app has from before http") != c.want {
+		if got := fmt.Sprint(Losses(c.before, c.after, false)); strings.Contains(got, "service app has from before http") != c.want {
 			t.Errorf("%s: got %s, want the warning: %t", name, got, c.want)
 		}
 	}
@@ -68,7 +68,7 @@ func TestAListenerThatBecomesATargetKeepsItsCertificateInFront(t *testing.T) {
 		"b.test":        "[the change leaves service front without a certificate for a.test]",
 	} {
 		after := &state.View{Services: []*state.Service{listener("front", names, state.Routes{"*": {To: "site"}}), {Name: "site"}}}
-		if got := fmt.Sprint(Losses(before, after)); got != want {
+		if got := fmt.Sprint(Losses(before, after, false)); got != want {
 			t.Errorf("%s: got %s, want %s", names, got, want)
 		}
 	}

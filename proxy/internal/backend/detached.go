@@ -27,7 +27,7 @@ func Candidates(sv *state.Service, now state.Time) (slots []int) {
 	}
 	for i := range sv.Servers {
 		v := &sv.Servers[i]
-		needsNoPort := sv.Engine() == state.EngineDirect && v.IP.IsValid() && !v.IP.IsUnspecified()
+		needsNoPort := sv.Engine() == state.EngineDirect && v.HasIP() && !v.IP.IsUnspecified()
 		switch {
 		case !v.Usable() && !needsNoPort:
 		case v.IsTakenOut(now), method.Excludes(v.Weight):
