@@ -51,7 +51,7 @@ func (s *Statement) Judge(before *state.View, c state.Command, local *Local) Rep
 }
 
 func examineState(v *state.View, local *Local, statements []Statement) *checks {
-	c := &checks{Plan: &Plan{View: v, Local: *local}, positions: positionsOf(statements, v), files: local.Mentioned}
+	c := &checks{Plan: &Plan{View: v, Local: *local}, positions: positionsOf(statements, v), files: withDeclinedLimits(local.Mentioned, v)}
 	c.run(statements)
 	return c
 }

@@ -174,3 +174,32 @@ func TestACommandCannotLetAForwardingHeaderThrough(t *testing.T) {
 		}
 	}
 }
+
+func TestATargetDeclinesItsEntrysLimitByCommandAndInConfig(t *testing.T) {
+	p := planOf(t, "service a; listen 80; http; route a.test b; service b; server a 10.0.0.2:80; service c; listen 81; server a 10.0.0.3:80")
+	machine := state.New()
+	machine.Apply(state.Command{Ops: append([]state.Op{state.SetLevel{Level: state.BaseLevel}}, p.Ops...)})
+	run := func(command string) bool {
+		view := machine.View()
+		s, _ := ParseControl(command)
+		ops, err := Planner{View: view}.Ops(t.Context(), s)
+		if err != nil {
+			t.Fatalf("%s: %v", command, err)
+		}
+		c := state.Command{Ops: ops}
+		return s.Judge(view, c, &p.Local).OK() && machine.Apply(c).Err == nil
+	}
+	if !run("service c no client_conn_max") || run("service a client_conn_max 2") {
+		t.Fatal("the limit is accepted after another service has declined it")
+	}
+	if !run("service b no client_conn_max") || !run("service a client_conn_max 2") {
+		t.Fatal("the limit is refused after its target has declined it")
+	}
+	var text strings.Builder
+	if err := WriteBrief(&text, machine.View(), Local{}); err != nil {
+		t.Fatal(err)
+	}
+	if _, found := findingsOf(t, Checker{}, text.String()); !found.OK() || strings.Count(text.String(), "no client_conn_max") != 1 {
+		t.Errorf("got %v for:\n%s", found, &text)
+	}
+}

@@ -1,6 +1,11 @@
 package config
 
-import "pen/state"
+import (
+	"cmp"
+	"slices"
+
+	"pen/state"
+)
 
 // clientLimitKeywords limit the connections and requests of each client, and define how a client is
 // identified.
@@ -31,4 +36,30 @@ func (c *checks) clientLimits(s *state.Service) {
 	if limited && c.hasConnMax(s) && l.ConnMax >= s.ConnMax {
 		c.warnf(position{s.Name, "client_conn_max", 0}, "client_conn_max %d: one client can take all %d connections of the service", l.ConnMax, s.ConnMax)
 	}
+}
+
+// withDeclinedLimits adds the commands `no client_conn_max` in the audit log of v to the lines of its files, which
+// may be nil. Such a command may change no setting, but decides for a route's target as that line does.
+func withDeclinedLimits(files *Mentioned, v *state.View) *Mentioned {
+	declined := map[string]bool{}
+	for _, change := range v.Changes() {
+		ops := change.Ops()
+		if len(ops) != 1 {
+			continue
+		}
+		if set, ok := ops[0].(state.Set); ok && set.Option == state.OptClientConnMax && set.Value.Int() == 0 {
+			declined[subjectOf(set.Service, set.Option.String())] = true
+		}
+	}
+	if len(declined) == 0 {
+		return files
+	}
+	return cmp.Or(files, &Mentioned{subjects: map[string]bool{}}).over(&Mentioned{subjects: declined})
+}
+
+// lacksEntrysLimit reports whether s has no client_conn_max, but gets clients from a service that has one.
+func lacksEntrysLimit(v *state.View, s *state.Service) bool {
+	return s.ClientLimits.ConnMax == 0 && slices.ContainsFunc(v.Services, func(from *state.Service) bool {
+		return from.ClientLimits.ConnMax > 0 && from.Listen.Text != "" && slices.Contains(v.Reachable(from), s)
+	})
 }
