@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"pen/internal/config"
+	"pen/internal/node/preflight"
 	"pen/internal/node/reload"
+	"pen/internal/node/review"
 	"pen/state"
 )
 
@@ -101,5 +103,9 @@ func (d *daemon) previewChange(ctx context.Context, before *state.View, c state.
 		return c, nil, err
 	}
 	after = d.revisions.WithFiles(after)
-	return c, after, d.process(ctx, before).Command(after)
+	running := d.process(ctx, before)
+	if review.Of(ctx) != nil { // unlike a rollback or a restore, it brings new files
+		err = preflight.CheckAddedLines(running.View, after)
+	}
+	return c, after, errors.Join(err, running.Command(after))
 }

@@ -1,6 +1,12 @@
 package commands
 
-import "pen/internal/admin/facts"
+import (
+	"slices"
+
+	"pen/internal/admin/facts"
+	"pen/internal/node/preflight"
+	"pen/state"
+)
 
 // userFileProblems reports the files of `path` and `auth` whose latest version this node cannot use,
 // and those with a line that matches no client.
@@ -21,4 +27,23 @@ func (h *Handler) userFileProblems() (all []facts.Problem) {
 		})
 	}
 	return all
+}
+
+// checkAddedLines refuses a command that names another file with a line that matches no client.
+func (h *Handler) checkAddedLines(view *state.View, ops []state.Op) error {
+	namesFile := func(op state.Op) bool {
+		set, ok := op.(state.SetRestriction)
+		return ok && set.Rule.File() != ""
+	}
+	if !slices.ContainsFunc(ops, namesFile) {
+		return nil
+	}
+	if h.Revisions != nil {
+		view = h.Revisions.WithFiles(view)
+	}
+	after, err := view.Preview(state.Command{Ops: ops})
+	if err != nil {
+		return err
+	}
+	return preflight.CheckAddedLines(view, after.WithFiles(view.Files()))
 }

@@ -20,6 +20,7 @@ func TestAnIdleLineIsNamedAndItsFileLoadsWhole(t *testing.T) {
 		{Texts, "GPTBot # “the\u00a0first”", ""},
 		{Texts, `"User-Agent: Mozilla"`, ""},
 		{Texts, "Sitemap", ""},
+		{Texts, "\U0001f469\u200d\U0001f4bb", ""},
 		{Texts, "https://example.com/allow:", ""},
 		{Texts, "Bücher’s bot", ""},
 		{Keys, `bob "` + key + `"`, "quotes"},

@@ -30,6 +30,8 @@ func WhyIdle(line string) (text, why string) {
 // curlyQuotes are those that a word processor puts in place of straight ones.
 const curlyQuotes = "‘’‚“”„«»"
 
+// isInvisible leaves out the joiners, which some scripts and emoji need.
 func isInvisible(r rune) bool {
-	return r > unicode.MaxASCII && (unicode.IsSpace(r) || unicode.Is(unicode.Cf, r))
+	isFormat := unicode.Is(unicode.Cf, r) && !unicode.Is(unicode.Join_Control, r)
+	return r > unicode.MaxASCII && (unicode.IsSpace(r) || isFormat)
 }
