@@ -37,8 +37,15 @@ type Track struct {
 	Args    []string // of a program
 }
 
-// Summary names the line for the log and the status page, by its public words.
-func (t Track) Summary() string { return strings.TrimPrefix(Public("track "+t.Text), "track ") }
+// Summary names the line for the log and the status page, by some of its public words.
+func (t Track) Summary() string {
+	c, err := health.ParseText(t.Check)
+	if err != nil || t.Address == "" {
+		return strings.TrimPrefix(Public("track "+t.Text), "track ")
+	}
+	port, _, _ := strings.Cut(t.Text, " ")
+	return port + " " + c.Summary()
+}
 
 // publicTrack shows a `track` line without a program's arguments, and with its check as publicCheck does.
 func publicTrack(words []string, _ bool) []string {

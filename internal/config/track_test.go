@@ -78,8 +78,8 @@ func TestCheckFindsInTracks(t *testing.T) {
 
 func TestATracksSummaryHasNoSecret(t *testing.T) {
 	for line, want := range map[string]string{
-		`6379 tcp AUTH\x20s3cr3t\r\n +OK`: "6379 tcp (hidden)",
-		"8080 http /up?key=s3cr3t 200":    "8080 http /up?(hidden) 200",
+		`6379 tcp AUTH\x20s3cr3t\r\n +OK`: "6379 tcp",
+		"8080 http /up?key=s3cr3t 200":    "8080 http /up",
 		"5432 postgres primary":           "5432 postgres primary",
 		"link eth1":                       "link eth1",
 		"exec /etc/pen/check s3cr3t":      "exec /etc/pen/check (hidden)",

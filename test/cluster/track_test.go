@@ -72,7 +72,7 @@ func TestAddressFollowsTheTrackedProgram(t *testing.T) {
 	s := addressOnly(t, 3, lines)
 	a, b, c := s.Nodes[0], s.Nodes[1], s.Nodes[2]
 	must(t, s.Start(s.Nodes...))
-	const reason = `pass: exit status 1: "not ready"`
+	const reason = `(hidden): exit status 1: "not ready"`
 	s.awaitStatus(t, a, rig.Patience, "3 of 3 alive", fmt.Sprint("state level ", rig.NewestLevel), reason)
 	s.awaitOwners(0, nil)
 
