@@ -262,7 +262,7 @@ func TestRevisionHasTheFilesOfKeysAndTexts(t *testing.T) {
 		t.Fatal(err)
 	}
 	equal(t, "files", files.Data, map[string][]byte{"keys": []byte("k"), "bots": []byte("b")})
-	equal(t, "files of keys", []string{statements[0].KeyFile(), statements[1].KeyFile()}, []string{"stored:keys", ""})
+	equal(t, "file of keys", statements[0].Restriction().File(), "stored:keys")
 	query, _ := ParseControl("path")
 	equal(t, "lines", query.Reply(plan(t, statements).View, nil),
 		"auth bearer stored:keys unless method GET\npath / deny if header A in stored:bots except /a\npath /b deny if header A keys\n")

@@ -233,12 +233,3 @@ func KeyFiles(certificate string) []string {
 	}
 	return names
 }
-
-// Restriction returns the line that a `path` or `auth` statement sets. For any other statement it returns
-// the zero value.
-func (s *Statement) Restriction() (r state.Restriction) {
-	if s.restricts() && !s.No {
-		r, _ = s.restriction() // the parser has checked it
-	}
-	return r
-}

@@ -166,7 +166,7 @@ func TestChangesSayWhatTheyUndo(t *testing.T) {
 		if reply := w.onSocket("apply - check", w.site(site, "tracking 5 / timeout  9")); strings.Contains(reply, "warning") {
 			w.t.Errorf("got %q for a file that has the edit, want no warning", reply)
 		}
-		w.revises("apply -", w.site(site, "tracking 5"), "undoes a change of site.conf in revision 2 (edit by root)", "has been renewed")
+		w.revises("apply - anyway", w.site(site, "tracking 5"), "undoes a change of site.conf in revision 2 (edit by root)", "has been renewed")
 		w.revises("apply -", w.site("service a", site, "service b / http / respond 200"), "service a replaces service default", "state maint")
 		w.revises("apply - check", w.site("service www", site), "service www replaces service a", "removes service b")
 	})

@@ -59,7 +59,7 @@ func TestAnsible(t *testing.T) {
 	if out := play("--check", "--diff"); strings.Count(out, "changed=0") != len(s.nodes) {
 		t.Errorf("a dry run finds a change:\n%s", out)
 	}
-	const idle = `{"pen_settings": ["discover_keep 9"]}`
+	const idle = `{"pen_settings": ["discover_keep 9"], "pen_anyway": true}` // it closes port 443
 	if out := play("-e", idle, "--start-at-task", "Write the file"); !strings.Contains(out, "discover_keep has no effect") {
 		t.Errorf("want a warning of the line without effect, got:\n%s", out)
 	}
@@ -69,13 +69,20 @@ func TestAnsible(t *testing.T) {
 	if out, err := try("-e", misplaced, "--start-at-task", "Write the services"); err == nil || strings.Contains(string(out), "Write the file") {
 		t.Errorf("got %v, want a failure before any node's file changes:\n%s", err, out)
 	}
-	play("-e", stored, "--start-at-task", "Write the services")
+	play("-e", stored, "-e", "pen_anyway=true", "--start-at-task", "Write the services")
 	s.answers("10.0.0.10:81", "web")
 	if out := s.nodes[0].inside("penctl revisions files; penctl access_log_format"); !strings.Contains(out, "www.pem") || !strings.Contains(out, "json") {
 		t.Errorf("want the certificate in the revision, and the node's setting, got:\n%s", out)
 	}
 	if out := play("-e", stored, "--start-at-task", "Apply the services"); strings.Contains(out, "changed=1") || strings.Contains(out, "warning: ") {
 		t.Errorf("the second apply changes something, or warns:\n%s", out)
+	}
+	s.nodes[0].inside("VISUAL='echo conn_max 80 >>' penctl edit")
+	if out, err := try("-e", stored, "--start-at-task", "Apply the services"); err == nil || !strings.Contains(string(out), "if you mean it") {
+		t.Errorf("got %v, want the refusal to undo an edit:\n%s", err, out)
+	}
+	if out := play("-e", stored, "-e", "pen_anyway=true", "--start-at-task", "Apply the services"); !strings.Contains(out, "warning: this undoes") {
+		t.Errorf("want the reason as a warning, got:\n%s", out)
 	}
 	s.nodes[0].inside("cd /etc/pen && (cat site.conf; echo conn_max 90) >other.conf && penctl replace site.conf=other.conf")
 	if out := play("-e", stored, "--start-at-task", "Apply the services"); !strings.Contains(out, "penctl replace site.conf=FILE") {
