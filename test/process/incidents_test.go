@@ -51,7 +51,10 @@ var incidents = []incident{
 		name: "the certificate lacks www", lines: oneServer + "ssl_certificate www.pem", note: true,
 		before: func(s *incidentSite) { secureSite(s, s.root, "example.test") },
 		cause:  `"www.example.test", which no certificate covers; if that name is yours, add it to the certificate`,
-		repair: func(s *incidentSite) { s.write("www.pem", issue(s.t, s.root, siteName, oneYear).withKey()) },
+		repair: func(s *incidentSite) {
+			s.write("more.pem", issue(s.t, s.root, siteName, oneYear).withKey())
+			s.lines[slices.Index(s.lines, "ssl_certificate www.pem")] += " more.pem"
+		},
 	},
 	{
 		name: "a server's name has a new address", lines: "timeout 1; no resolve; health tcp; server web1 app.example.test:9001",

@@ -37,6 +37,8 @@ type Discoverer struct {
 
 	Lookups, Failures, Changes atomic.Uint64
 
+	started atomic.Bool // Run has been called
+
 	mu       sync.Mutex // guards troubles
 	troubles map[assignment]Trouble
 }
@@ -89,6 +91,7 @@ func (d *Discoverer) Troubles() []Trouble {
 
 // Run works until ctx ends.
 func (d *Discoverer) Run(ctx context.Context) {
+	d.started.Store(true)
 	var followers sync.WaitGroup
 	defer followers.Wait()
 	running := map[assignment]context.CancelFunc{}

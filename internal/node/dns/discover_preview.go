@@ -14,8 +14,12 @@ const previewTimeout = 2 * time.Second
 
 // Preview looks up the `discover` lines of after that before lacks, which have no servers until a change is
 // committed. It returns the operations that would give them theirs, and commits nothing. failed has an error
-// for each service with a line whose lookup has failed.
+// for each service with a line whose lookup has failed. Before Run, the Discoverer asks DNS nothing, so a
+// line gets no servers.
 func (d *Discoverer) Preview(ctx context.Context, before, after *state.View) (ops []state.Op, failed map[string]error) {
+	if !d.started.Load() {
+		return nil, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
 	failed = map[string]error{}
