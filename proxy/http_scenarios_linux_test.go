@@ -415,7 +415,7 @@ var rigCells = []struct {
 func TestHTTPScenarios(t *testing.T) {
 	tier.NotQuick(t, tier.Heavy)
 	all := slices.Concat(
-		httpScenarios, httpErrorScenarios, divertScenarios, bodyMaxScenarios, ruleScenarios, poolScenarios, clientScenarios, restrictionScenarios, conditionScenarios,
+		httpScenarios, httpErrorScenarios, divertScenarios, bodyMaxScenarios, compressScenarios, userScenarios, ruleScenarios, poolScenarios, clientScenarios, restrictionScenarios, conditionScenarios,
 		routeOptionScenarios, hostScenarios, keyScenarios, logScenarios, pageScenarios,
 	)
 	for _, scenario := range all {

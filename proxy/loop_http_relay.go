@@ -164,7 +164,7 @@ func (l *loop) pumpResponses(c *conn, h *httpState) (more bool) {
 			n := l.moveBody(c, src, dst, size)
 			h.ResponseBodyPassed(int64(n))
 			left -= n
-		} else if data := l.readOnce(c, src, dst, l.bulkBuffer()); len(data) > 0 {
+		} else if data := l.readOnce(c, src, dst, l.responseBuffer(h)); len(data) > 0 {
 			left -= len(data)
 			if data = h.fromServer(
 				&l.requests,
@@ -175,6 +175,9 @@ func (l *loop) pumpResponses(c *conn, h *httpState) (more bool) {
 				l.writeOnce(c, src, dst, data)
 			} else {
 				dst.flags |= written // the next read must not count as the server's first byte
+			}
+			if l.countCompression(c) {
+				left = 0 // compressing one read takes as long as a whole turn of copying
 			}
 			if h.Answered() {
 				l.settleRequest(h)

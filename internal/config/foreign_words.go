@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// foreignWords maps common keywords of haproxy, nginx and keepalived to advice on what to write for
-// pen. A key is a line's first word, optionally followed by one of its later words.
+// foreignWords maps common keywords of haproxy, nginx, Caddy and keepalived to advice on what to write
+// for pen. A key is a line's first word, optionally followed by one of its later words.
 var foreignWords = map[string]string{
 	// haproxy
 	"global":            "leave it out; pen --import translates a whole file of haproxy",
@@ -32,7 +32,7 @@ var foreignWords = map[string]string{
 	"stick-table":       "see `sticky`, `tracking` and `request_rate`",
 	"stats":             "write `web PORT` for the status page, and `control PATH` for the socket",
 	"errorfile":         "write `error_page 503 FILE`",
-	"compression":       noCompression,
+	"compression":       writeCompress,
 
 	"balance source":  "write `balance hash`",
 	"redirect scheme": "write `redirect https`",
@@ -74,13 +74,17 @@ var foreignWords = map[string]string{
 	"limit_conn":            "write `client_conn_max N`",
 	"least_conn":            "write `balance leastconn`",
 	"ip_hash":               "write `balance hash`",
-	"gzip":                  noCompression,
-	"root":                  "pen serves no files: leave that to a server",
+	"gzip":                  writeCompress,
+	"gzip_types":            writeCompress + ", which takes all text types",
+	"root":                  "pen serves no files: put nginx behind it, as in the recipe for static files",
 	"client_max_body_size":  "write `body_max SIZE`",
 
 	"listen ssl":            "add the line `ssl_certificate FILE` to the service",
 	"listen proxy_protocol": "add the line `proxy_in LIST` to the service",
 	"listen udp":            "add the line `protocol udp` to the service",
+
+	// Caddy
+	"encode": writeCompress,
 
 	// keepalived
 	"vrrp_instance":     "write `peers` and `vip`; pen --import translates a whole file of keepalived",
@@ -88,7 +92,7 @@ var foreignWords = map[string]string{
 	"real_server":       "write `server NAME ADDRESS`",
 }
 
-const noCompression = "pen does not compress: leave that to the servers"
+const writeCompress = "write `compress`"
 
 // pointToOurs looks for an error that was caused by another program's keyword, and replaces it with
 // advice from foreignWords. r.errs[first:] are the errors of the current line.

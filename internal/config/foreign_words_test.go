@@ -8,14 +8,16 @@ import (
 
 func TestWordsOfOtherProgramsLeadToOurs(t *testing.T) {
 	for line, want := range map[string][]string{
-		"bind *:80":            {`1:1: unknown keyword "bind": write ` + "`listen"},
-		"mode http":            {"write `http`"},
-		"option httpchk GET /": {"`health http PATH`"},
-		"option dontlognull":   {"pen --import"},
-		"gzip on;":             {"does not compress"},
-		"ip_hash;":             {"`balance hash`"},
-		"listen 443 ssl;":      {"`ssl_certificate FILE`"},
-		"timeout connect 5s":   {"`timeout SECONDS`"},
+		"bind *:80":             {`1:1: unknown keyword "bind": write ` + "`listen"},
+		"mode http":             {"write `http`"},
+		"option httpchk GET /":  {"`health http PATH`"},
+		"option dontlognull":    {"pen --import"},
+		"gzip on;":              {"write `compress`"},
+		"encode zstd gzip":      {"write `compress`"},
+		"compression algo gzip": {"write `compress`"},
+		"ip_hash;":              {"`balance hash`"},
+		"listen 443 ssl;":       {"`ssl_certificate FILE`"},
+		"timeout connect 5s":    {"`timeout SECONDS`"},
 		"server a 10.0.0.1:80 check inter 2s rise 2": {"1:22: \"check\" for server: add the line `health tcp`", "`health_interval", "`health_rise"},
 		"server ssl 10.0.0.1:80 max x send-proxy":    {`max "x"`, "`proxy_out v1`"},
 	} {

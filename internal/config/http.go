@@ -6,6 +6,7 @@ import "pen/state"
 var httpKeywords = []Keyword{
 	onOff(state.OptHTTP, "parse HTTP, and add the client's address and protocol to each request"),
 	notOriginal(onOff(state.OptHTTPReuse, "choose a server for each request, and share idle server connections among all clients")),
+	notOriginal(onOff(state.OptCompress, "compress text responses with gzip")),
 	{
 		Name: "http_connect", Kind: KindReplicated, Negatable: true, BareAllowed: true, PerService: true, NotOriginal: true,
 		Help: "the servers are forward proxies: pass CONNECT requests on to them",

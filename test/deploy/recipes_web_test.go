@@ -72,6 +72,27 @@ http {
 	s.clientGets(append(browser, url, url), strings.Repeat(page, 3))
 }
 
+func TestRecipeForStaticFiles(t *testing.T) {
+	s := newRecipeSite(t, "Static files", "nginx", "curl", "openssl")
+	curl := s.withCertificate()
+	s.shell("mkdir -p site/docs; seq 2000 >site/index.html")
+	server := strings.Replace(guideBlock(t, "recipes.md", "Static files", "nginx"), "/var/www/site", s.Dir+"/site", 1)
+	for _, m := range s.nodes {
+		_, err := m.Start("nginx", "-p", s.Dir, "-e", "stderr", "-c", rig.WriteFile(t, s.Dir, m.Name+".conf",
+			"daemon off; master_process off; pid "+m.Name+".pid; events {} http { access_log off; "+server+"}"))
+		must(t, err)
+	}
+	s.startWithoutWarnings()
+
+	const url = "https://www.example.com/"
+	curl = slices.Concat(curl, []string{"-m", "5", "--compressed", "-w", "status %{http_code} %header{content-encoding}%{redirect_url}"})
+	s.clientGets(slices.Concat(curl, []string{"--etag-save", s.Dir + "/tag", url}), "1999\n2000\nstatus 200 gzip")
+	s.clientGets(slices.Concat(curl, []string{url + "docs"}), "status 301 "+url+"docs/")
+	s.clientGets([]string{"curl", "-sS", "-w", "status %{http_code}", "http://10.0.0.11:8080/"}, "status 403")
+	must(t, s.holder(s.nodes...).PowerOff())
+	s.clientGets(slices.Concat(curl, []string{"--etag-compare", s.Dir + "/tag", url}), "status 304")
+}
+
 func TestRecipeForGitea(t *testing.T) {
 	rig.Long(t, rig.MakesLoad)
 	gitea, err := exec.LookPath("gitea")

@@ -34,7 +34,7 @@ type browser struct {
 
 // newBrowser skips the test where there is none. PEN_CI does not ask for one: it is big, and
 // TestAPIAgreesWithPenctl compares the same words without.
-func newBrowser(t testing.TB) *browser {
+func newBrowser(t testing.TB, flags ...string) *browser {
 	t.Helper()
 	chrome, err := exec.LookPath("chromium")
 	driver, err2 := exec.LookPath("chromedriver")
@@ -55,7 +55,7 @@ func newBrowser(t testing.TB) *browser {
 	if os.Geteuid() == 0 {
 		args = append(args, "--no-sandbox") // it does not start as root otherwise
 	}
-	options := map[string]any{"binary": chrome, "args": args}
+	options := map[string]any{"binary": chrome, "args": append(args, flags...)}
 	b := &browser{t: t, session: "http://127.0.0.1:" + port + "/session"}
 	poll.Until(t, rig.Patience, func() bool {
 		r, err := http.Get("http://127.0.0.1:" + port + "/status")

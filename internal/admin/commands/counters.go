@@ -71,6 +71,12 @@ func requestMetrics(s proxy.HTTPStats, m metrics.Sink) {
 	m.Counter("requests_repeated", s.Repeated, "Requests sent again because the server had closed the reused connection.")
 }
 
+func compressionMetrics(c proxy.CompressionCounts, m metrics.Sink) {
+	m.Counter("compress_in_bytes", c.In, "Bytes of response bodies before compress.")
+	m.Counter("compress_out_bytes", c.Out, "Bytes of response bodies after compress.")
+	m.Counter("compress_stored_bytes", c.Stored, "Bytes of response bodies that compress has left as they were, to save CPU time.")
+}
+
 // serviceMetrics reports the metrics of one service.
 func (h *Handler) serviceMetrics(from statsSource, v *state.Service, clients clientCounts, m metrics.Sink) {
 	m = h.withCarried(v.Name+"/", m)
@@ -123,6 +129,9 @@ func (h *Handler) serviceMetrics(from statsSource, v *state.Service, clients cli
 	}
 	if v.HTTP.Heads || v.Listen.Text == "" { // a service without a listener may get requests by a route
 		requestMetrics(s.HTTP, m)
+	}
+	if v.HTTP.Compress || s.HTTP.Compression.Out > 0 { // a route's target also counts for its listener's compress
+		compressionMetrics(s.HTTP.Compression, m)
 	}
 	m.Gauge("idlers", s.Idlers, "Server connections kept open without a client.")
 	m.Gauge("idlers_wanted", max(v.Idlers, 0), "Configured number of server connections to keep open without a client (idlers).")

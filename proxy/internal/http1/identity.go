@@ -60,6 +60,25 @@ func (x *Exchange) SetFields(out, first, lines []byte) []byte {
 	return append(out, first[end:]...)
 }
 
+// UserFields returns the header lines for SetFields with which the rules name user, whose password was
+// verified after the latest request was edited.
+func (x *Exchange) UserFields(user []byte) (lines []byte) {
+	e := &x.requests.edits
+	rules := e.chain(false)
+	names := slices.Concat(rules.entry.userNames, rules.routed.userNames)
+	if len(names) == 0 {
+		return nil
+	}
+	v := x.requests.variables(e)
+	v.user = string(user)
+	for line := range bytes.Lines(rules.appendFields(nil, &v)) {
+		if name, _, _ := bytes.Cut(line, []byte(":")); isAnyOf(name, names) {
+			lines = append(lines, line...)
+		}
+	}
+	return lines
+}
+
 // hasField reports whether one of the header lines begins with start, a field name with its colon.
 func hasField(lines, start []byte) bool {
 	for ; len(lines) >= len(start); _, lines = cutLine(lines) {
@@ -81,7 +100,7 @@ func (x *Exchange) AddCookies(lines []byte) {
 
 // withCookies returns the Set-Cookie lines of AddCookies followed by a response's fields. In this order
 // a server's own cookie of the same name prevails.
-func (e *Edits) withCookies(fields []byte) []byte {
+func (e *LastingEdits) withCookies(fields []byte) []byte {
 	if e.cookies == "" {
 		return fields
 	}

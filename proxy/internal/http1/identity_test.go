@@ -28,7 +28,7 @@ func FuzzPathOf(f *testing.F) {
 
 func TestAFoldedValueIsEditedWhole(t *testing.T) {
 	e := Edits{cookies: "Set-Cookie: a=1\r\n", Entry: NewRules(state.HeaderRules{{Response: true, Action: state.HeaderAppend, Name: "set-cookie", Value: "; Secure"}})}
-	got := new(Exchange).editResponse(nil, []byte("HTTP/1.1 200 OK\nSet-Cookie:b=2;\n Path=/ \nC: d\n\n"), &e, "", false)
+	got := new(Exchange).editResponse(nil, []byte("HTTP/1.1 200 OK\nSet-Cookie:b=2;\n Path=/ \nC: d\n\n"), &e.LastingEdits, "", false)
 	if want := "HTTP/1.1 200 OK\nSet-Cookie: a=1; Secure\r\nSet-Cookie: b=2; Path=/; Secure\r\nC: d\nCache-Control: private\r\n\n"; string(got) != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

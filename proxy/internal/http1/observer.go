@@ -20,7 +20,8 @@ func (x *Exchange) Observe(o Observer) { x.responses.observer = o }
 // framing.
 func (x *Exchange) RequestBodyBytes() int64 { return x.requests.passed }
 
-// ResponseBodyBytes returns the size so far of the latest response's body, without chunk framing.
+// ResponseBodyBytes returns the size so far of the latest response's body as the client gets it, without
+// chunk framing.
 func (x *Exchange) ResponseBodyBytes() int64 { return x.responses.passed }
 
 // IsHTTP10 reports whether the request's version is HTTP/1.0.

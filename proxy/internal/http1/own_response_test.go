@@ -38,7 +38,7 @@ func TestAnOwnResponseFollowsTheRulesOfTheRequestThatItAnswers(t *testing.T) {
 		d.client(requests)
 		d.edited(answer, "")
 		d.client("")
-		if got := d.EditOwn(crlfs("HTTP/1.1 400 ||"), &unrouted); !strings.Contains(got, want) {
+		if got := d.EditOwn(crlfs("HTTP/1.1 400 ||"), &unrouted.LastingEdits); !strings.Contains(got, want) {
 			t.Errorf("after %q: got %q, want %q in it", requests, got, want)
 		}
 	}

@@ -21,10 +21,11 @@ type ruleList struct {
 	edits []valueEdit
 	// lengths has a bit set for the length, modulo 64, of each field name in the rules. That rules out
 	// most fields without comparing their names.
-	lengths  uint64
-	usesHost bool
-	usesID   bool
-	hasOwn   bool // the list has configured header rules, not only rules that remove reserved fields
+	lengths   uint64
+	usesHost  bool
+	usesID    bool
+	userNames []string // the fields whose rules have $user
+	hasOwn    bool     // the list has configured header rules, not only rules that remove reserved fields
 }
 
 type rule struct {
@@ -58,6 +59,9 @@ func NewRules(all state.HeaderRules, reserved ...string) *Rules {
 		}
 		value, _ := state.SplitHeaderValue(one.Value)
 		list.rules = append(list.rules, rule{name: one.Name, drops: one.Action != state.HeaderAdd, value: value})
+		if one.Uses(state.VarUser) {
+			list.userNames = append(list.userNames, one.Name)
+		}
 		for _, part := range value {
 			list.usesHost = list.usesHost || part.Variable == state.VarHost
 			list.usesID = list.usesID || part.Variable == state.VarRequestID
@@ -165,8 +169,8 @@ func (l *ruleList) drops(name string) bool {
 	return false
 }
 
-// appendField appends the rule's field, unless its value is empty or needs a client certificate that is
-// missing.
+// appendField appends the rule's field, unless its value is empty or needs a client certificate or a
+// user that is missing.
 func (r *rule) appendField(out []byte, v *variables) []byte {
 	if len(r.value) == 0 {
 		return out
@@ -175,7 +179,7 @@ func (r *rule) appendField(out []byte, v *variables) []byte {
 	out = append(append(out, r.name...), ": "...)
 	valueAt := len(out)
 	for _, part := range r.value {
-		if part.Variable == state.VarCert && v.certificate == nil {
+		if (part.Variable == state.VarCert && v.certificate == nil) || (part.Variable == state.VarUser && v.user == "") {
 			return out[:begin]
 		}
 		out = v.appendTo(append(out, part.Text...), part.Variable)
@@ -186,9 +190,9 @@ func (r *rule) appendField(out []byte, v *variables) []byte {
 	return append(out, crlf...)
 }
 
-// variables holds the values of the variables in header rules. No value, as it is written, has a line
-// end or an unescaped quote that could end a field or a quoted string. Only a certificate's subject has
-// commas, which can end an item of a list.
+// variables holds the values of the variables in header rules. No value that a client chooses has, as it
+// is written, a line end or an unescaped quote that could end a field or a quoted string. Only a
+// certificate's subject has commas, which can end an item of a list.
 type variables struct {
 	client      netip.Addr
 	secure      bool
@@ -197,6 +201,7 @@ type variables struct {
 	subject     string
 	certificate *x509.Certificate
 	id          *RequestID
+	user        string // as in the operator's file, which allows no control characters
 }
 
 func (v *variables) appendTo(out []byte, which state.Variable) []byte {
@@ -213,6 +218,8 @@ func (v *variables) appendTo(out []byte, which state.Variable) []byte {
 		return strconv.AppendUint(out, uint64(v.port), 10)
 	case which == state.VarRequestID:
 		return v.id.AppendTo(out)
+	case which == state.VarUser:
+		return append(out, v.user...)
 	case which == state.VarCertSubject:
 		return appendSubject(out, v.subject)
 	case which == state.VarCertDN && v.certificate != nil:

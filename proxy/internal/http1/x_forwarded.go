@@ -14,9 +14,10 @@ type Rewriter struct {
 	Mode   state.Forwarded
 	Secure bool // the connection uses TLS
 
-	otherScheme bool       // a trusted peer says that its client's use of TLS is the opposite of Secure
-	edits       Edits      // the edits of the latest request
-	named       netip.Addr // the client that a trusted proxy has named for the latest request
+	otherScheme bool         // a trusted peer says that its client's use of TLS is the opposite of Secure
+	offer       offer        // what the latest request with Edits.Compress allows
+	edits       LastingEdits // the edits of the latest request
+	named       netip.Addr   // the client that a trusted proxy has named for the latest request
 }
 
 // identify asks the Router for the client of a request, and notes whether that client uses HTTPS. It

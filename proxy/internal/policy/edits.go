@@ -12,24 +12,26 @@ import (
 
 // editing is what a service does to requests and responses beyond forwarding them.
 type editing struct {
-	headers *http1.Rules
-	cookies *cookie.Table
-	key     state.HashKey // what to hash in a request; zero unless the service balances by it
-	timeout time.Duration // how long a server may take to send a response's head
-	edits   bool          // the service has one of the above
+	headers  *http1.Rules
+	cookies  *cookie.Table
+	key      state.HashKey // what to hash in a request; zero unless the service balances by it
+	timeout  time.Duration // how long a server may take to send a response's head
+	compress bool
+	edits    bool // the service has one of the above
 }
 
 func newEditing(view *state.View, sv *state.Service, restrictions []*restriction) editing {
 	e := editing{
-		headers: http1.NewRules(sv.Headers, reservedHeaders(restrictions)...),
-		timeout: time.Duration(sv.HTTP.ResponseTimeout) * time.Millisecond,
+		headers:  http1.NewRules(sv.Headers, reservedHeaders(restrictions)...),
+		timeout:  time.Duration(sv.HTTP.ResponseTimeout) * time.Millisecond,
+		compress: sv.HTTP.Compress,
 	}
 	if sv.HashesKey() {
 		e.key = sv.HashKey
 	} else {
 		e.cookies = cookie.New(sv, view.Service(sv.Follow))
 	}
-	e.edits = e.headers != nil || e.cookies != nil || sv.HashesKey() || e.timeout != 0
+	e.edits = e.headers != nil || e.cookies != nil || sv.HashesKey() || e.timeout != 0 || e.compress
 	return e
 }
 
@@ -48,11 +50,13 @@ func (q *inquiry) edits() (_ http1.Edits, edited bool) {
 	if last != entry {
 		e.Routed = last.headers
 	}
+	e.User = q.User
 	e.Path = q.path
 	e.Strip = int(q.strip)
 	e.SetsCookie = q.Cookies != nil
 	e.Private = q.private
 	e.HeadOnly = q.headOnly
+	e.Compress = entry.compress || last.compress
 	e.Timeout = cmp.Or(last.timeout, entry.timeout)
 	return e, true
 }
