@@ -15,8 +15,8 @@ func (p *proxy) sharesConnections(back *proxy) bool {
 	return from != nil && from.arg(1) != "never" && p.reads
 }
 
-// requestSettings translates a backend's settings for single requests: retry-on, http-reuse and timeout
-// server.
+// requestSettings translates a backend's settings for single requests: retry-on, http-reuse, compression
+// and timeout server.
 func (h *haproxy) requestSettings(s *service, p, back *proxy) {
 	if from := back.get("retry-on"); from != nil && from.text(1) != "conn-failure" && from.text(1) != "none" {
 		h.notes.add(missing, from.at, "retry-on", "pen tries another server only after a failed connect, so clients now get the other errors: take failing servers out with `health http`")
@@ -28,6 +28,7 @@ func (h *haproxy) requestSettings(s *service, p, back *proxy) {
 		s.readRequests()
 		s.say(from.at, "http_reuse")
 	}
+	h.compression(s, p, back)
 	seconds, from := h.duration(back, "timeout server")
 	if seconds == 0 {
 		return
