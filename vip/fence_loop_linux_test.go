@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/google/nftables"
-	"github.com/mdlayher/netlink"
 )
 
 // steadyHolder returns a holder of vip4 whose lease and fence a busy machine does not miss.
@@ -127,15 +126,15 @@ func TestAnsweringIsReportedWheneverTheFenceMayBeOpen(t *testing.T) {
 	steps := []struct {
 		name                  string
 		desired               Desired
-		refusal               error
+		refusal               syscall.Errno
 		wantDuring, wantAfter report
 	}{
-		{"take over", hold, nil, answering, answering},
-		{"drain", drain, nil, answering, passing},
-		{"answer again", hold, nil, answering, answering},
-		{"release", Desired{}, nil, answering, cleared},
-		{"hold without answers", drain, nil, passing, passing},
-		{"release again", Desired{}, nil, passing, cleared},
+		{"take over", hold, 0, answering, answering},
+		{"drain", drain, 0, answering, passing},
+		{"answer again", hold, 0, answering, answering},
+		{"release", Desired{}, 0, answering, cleared},
+		{"hold without answers", drain, 0, passing, passing},
+		{"release again", Desired{}, 0, passing, cleared},
 		{"fail to open, without an address", hold, syscall.EPERM, answering, cleared},
 	}
 	newLab(t).in(func() {
@@ -156,10 +155,7 @@ func TestAnsweringIsReportedWheneverTheFenceMayBeOpen(t *testing.T) {
 				return
 			}
 			var during []report
-			kernel := func(request []netlink.Message) ([]netlink.Message, error) {
-				during = append(during, reported())
-				return request, step.refusal
-			}
+			kernel := kernelThatAnswers(step.refusal, func() { during = append(during, reported()) })
 			v.fence.conn, err = nftables.New(nftables.WithTestDial(kernel))
 			must(t, err)
 			v.SetDesired(step.desired)

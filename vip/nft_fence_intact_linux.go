@@ -102,7 +102,7 @@ func (f *fence) listChains(chains []nftables.Chain) ([]ruleID, error) {
 	}
 	var found []ruleID
 	for _, c := range chains {
-		if err := f.nl.SetDeadline(time.Now().Add(netlinkTimeout)); err != nil {
+		if err := f.limitRequest(); err != nil {
 			return nil, err
 		}
 		rules, err := f.conn.GetRules(c.Table, &c)

@@ -108,7 +108,7 @@ func (f *fence) flush(batch func(*nftables.Conn)) error {
 	if err := f.dial(); err != nil {
 		return err
 	}
-	if err := f.nl.SetDeadline(time.Now().Add(netlinkTimeout)); err != nil {
+	if err := f.limitRequest(); err != nil {
 		return err
 	}
 	batch(f.conn)
@@ -119,6 +119,12 @@ func (f *fence) flush(batch func(*nftables.Conn)) error {
 	}
 	f.ownChanges++
 	return nil
+}
+
+// limitRequest sets the deadline for sending the next request. Reads get none: the library reads only what
+// has arrived, and would repeat a read whose deadline has passed for ever.
+func (f *fence) limitRequest() error {
+	return f.nl.SetWriteDeadline(time.Now().Add(netlinkTimeout))
 }
 
 func (f *fence) dial() error {

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"net/netip"
 	"os"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
+	"github.com/mdlayher/netlink/nltest"
 	"golang.org/x/sys/unix"
 )
 
@@ -105,16 +107,42 @@ func TestAFenceThatTheKernelRefusesInEveryFormIsAnError(t *testing.T) {
 	})
 }
 
+// kernelThatAnswers calls during for each request, and answers it with refusal. Zero is a success.
+func kernelThatAnswers(refusal syscall.Errno, during func()) nltest.Func {
+	return func(request []netlink.Message) ([]netlink.Message, error) {
+		if len(request) == 0 { // a read after the last reply
+			return nil, nil
+		}
+		during()
+		return nltest.Error(int(refusal), request)
+	}
+}
+
+// A stall between a request and its reply must not keep the fence's loop reading for ever.
+func TestAReplyIsReadAfterTheDeadlineOfItsRequest(t *testing.T) {
+	newLab(t).in(func() {
+		f := newFence("pen_lab", []netip.Addr{vip4}, time.Minute)
+		defer f.disconnect()
+		must(t, f.build(0, false))
+		header := netlink.Header{Type: netlink.Noop, Flags: netlink.Request | netlink.Acknowledge}
+		_, err := f.nl.Send(netlink.Message{Header: header})
+		must(t, err)
+		time.Sleep(netlinkTimeout)
+		if _, err := f.nl.Receive(); err != nil {
+			t.Errorf("got %v, want the reply", err)
+		}
+	})
+}
+
 // A fence that went without its optional rules here would stay without them after the shortage.
 func TestAShortageOfMemoryIsNoReasonToOmitRules(t *testing.T) {
 	newLab(t).in(func() {
-		for _, want := range []error{unix.ENOMEM, unix.ENOBUFS} {
+		for _, want := range []syscall.Errno{unix.ENOMEM, unix.ENOBUFS} {
 			f := newFence("pen_lab", []netip.Addr{vip4}, time.Minute)
 			defer f.disconnect()
 			must(t, f.dial())
 			defer f.conn.CloseLasting()
-			kernel := func([]netlink.Message) ([]netlink.Message, error) { return nil, want }
-			failing, err := nftables.New(nftables.WithTestDial(kernel))
+			failing, err := nftables.New(nftables.WithTestDial(kernelThatAnswers(want, func() {})))
 			must(t, err)
 			f.conn = failing
 			if got := f.build(0, false); !errors.Is(got, want) {

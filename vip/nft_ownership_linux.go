@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -141,7 +140,7 @@ func listFenceTables() (all []fenceTable) {
 
 // listTables returns the tables of all programs; none if nftables cannot be read.
 func (f *fence) listTables() []*nftables.Table {
-	if f.dial() != nil || f.nl.SetDeadline(time.Now().Add(netlinkTimeout)) != nil {
+	if f.dial() != nil || f.limitRequest() != nil {
 		return nil
 	}
 	tables, _ := f.conn.ListTables()
