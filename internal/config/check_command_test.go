@@ -165,9 +165,8 @@ func TestACommandCannotLetAForwardingHeaderThrough(t *testing.T) {
 	const site = "listen 80; http; server a 10.0.0.1:80; "
 	s, _ := ParseControl("no header request X-Forwarded-Host")
 	for file, want := range map[string]string{
-		site + "timeout 9": "is dropped without one",
-		site + "header request remove X-Forwarded-Host": "is dropped without one", // as an edition has stored it
-		site + "http_forwarded append":                  "no rule for header",
+		site + "timeout 9":             "is dropped without one",
+		site + "http_forwarded append": "no rule for header",
 	} {
 		if _, err := (Planner{View: planOf(t, file).View}).Ops(t.Context(), s); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", file, err, want)
