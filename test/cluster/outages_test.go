@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	wrongCheckReason = "service site would have no working server"
+	noServerReason   = "service site would have no working server"
 	triedHereWarning = "has not tried the servers, so this node tries them"
 )
 
@@ -23,8 +23,7 @@ const (
 func beginStoredSite(t *testing.T, nodes int) *suite {
 	s := releasedSite{nodes: nodes, stored: true}.prepare(t)
 	must(t, s.Start(s.Nodes...))
-	s.awaitReply(t, s.Nodes[0], "no revision", "revisions")
-	s.ask(t, s.Nodes[0], "apply", "site.conf")
+	s.slow(t, s.Nodes[0], "apply", "site.conf") // it waits for the cluster to form
 	s.serves(t)
 	return s
 }
@@ -48,8 +47,8 @@ func (s *suite) refusesWrongCheck(t *testing.T, n *lab.Node, words ...string) (s
 			t.Errorf("a client has failed during a refused change: %v", err)
 		}
 	}, func() { said, ok = s.applySite(n, s.Servers[0], "health http / 204", words...) })
-	if ok || !strings.Contains(said, wrongCheckReason) {
-		t.Errorf("on %s: got %q, want a refusal with %q", n.Name, said, wrongCheckReason)
+	if ok || !strings.Contains(said, noServerReason) {
+		t.Errorf("on %s: got %q, want a refusal with %q", n.Name, said, noServerReason)
 	}
 	if after := s.ask(t, n, "config"); after != before {
 		t.Errorf("the refused change has turned\n%s\ninto\n%s", before, after)
@@ -71,7 +70,7 @@ func TestTheHolderTriesTheServersOfAChange(t *testing.T) {
 	if said, ok := s.applySite(standby, s.Servers[1], ""); !ok {
 		t.Errorf("a server that the holder reaches is refused: %s", said)
 	}
-	if said, ok := s.applySite(standby, s.Servers[2], ""); ok || !strings.Contains(said, wrongCheckReason) {
+	if said, ok := s.applySite(standby, s.Servers[2], ""); ok || !strings.Contains(said, noServerReason) {
 		t.Errorf("a server that only standbys reach: got %q, want a refusal", said)
 	}
 
@@ -85,7 +84,7 @@ func TestTheHolderTriesTheServersOfAChange(t *testing.T) {
 	must(t, standby.Host().IP(fmt.Sprintf("route del prohibit %v", s.Servers[1].Addr)))
 	freeze := time.AfterFunc(2*time.Second, func() { holder.Signal(syscall.SIGSTOP) })
 	defer freeze.Stop()
-	if said, ok := s.applySite(standby, s.Servers[0], slowCheck); ok || !strings.Contains(said, wrongCheckReason) {
+	if said, ok := s.applySite(standby, s.Servers[0], slowCheck); ok || !strings.Contains(said, noServerReason) {
 		t.Errorf("with a holder that freezes during the tries: got %q, want a refusal", said)
 	}
 }
