@@ -202,3 +202,16 @@ func TestATargetDeclinesItsEntrysLimitByCommandAndInConfig(t *testing.T) {
 		t.Errorf("got %v for:\n%s", found, &text)
 	}
 }
+
+func TestConfigPrintsThatATargetDeclinesConnMax(t *testing.T) {
+	p := planOf(t, "service a; listen 80; http; conn_max 9; route a.test b; service b; conn_max auto; server a 10.0.0.2:80")
+	for _, l := range []Local{{}, p.Local} {
+		var text strings.Builder
+		if err := WriteBrief(&text, p.View, l); err != nil {
+			t.Fatal(err)
+		}
+		if _, found := findingsOf(t, Checker{}, text.String()); !found.OK() {
+			t.Errorf("got %v for:\n%s", found, &text)
+		}
+	}
+}

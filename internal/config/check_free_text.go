@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -31,14 +32,14 @@ func (c *checks) freeTexts(s *state.Service) {
 		at := position{s.Name, "header " + rule.Header(), 0}
 		c.conditionAsText(at, rule.Value)
 		if spoilsProtection(rule) {
-			c.refusef(at, "browsers would ignore %s, since the rest of the line is its value: remove the quotes and any `always`", rule.Name)
+			c.refuseWordsf(at, "browsers would ignore %s, since the rest of the line is its value: remove the quotes and any `always`", rule.Name)
 		}
 	}
 }
 
 func (c *checks) conditionAsText(at position, text string) {
 	if found := finalCondition.FindStringSubmatch(text); found != nil {
-		c.refusef(at, "%s takes no condition, so `%s` would be sent as text, whoever the client is: use path, route or divert; "+
+		c.refuseWordsf(at, "%s takes no condition, so `%s` would be sent as text, whoever the client is: use path, route or divert; "+
 			"if it is text, write that word with a capital letter", at.word, found[1])
 	}
 }
@@ -48,4 +49,10 @@ func spoilsProtection(rule state.HeaderRule) bool {
 		(rule.Action == state.HeaderSet || rule.Action == state.HeaderAdd) &&
 		slices.Contains(protectingHeaders, strings.ToLower(rule.Name)) &&
 		misspeltProtection.MatchString(rule.Value)
+}
+
+// refuseWordsf is refusef for a mistake in a line's own words. It also applies to an idle line, since a
+// command can put that into effect without repeating it.
+func (c *checks) refuseWordsf(at position, what string, args ...any) {
+	c.findings = append(c.findings, c.finding(true, c.positions[at], inService(at.service, fmt.Sprintf(what, args...))))
 }

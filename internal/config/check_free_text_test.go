@@ -21,6 +21,10 @@ func wantFault(t *testing.T, line, want string) {
 	}
 }
 
+func TestAnIdleLineIsRefusedForItsWordsToo(t *testing.T) {
+	wantFault(t, "service spare\nserver a 10.0.0.2:80\npath /a/:id deny", "is taken literally")
+}
+
 func TestWordsOfOtherProgramsAreNoFreeText(t *testing.T) {
 	const condition, ignored = "takes no condition", "browsers would ignore"
 	for line, want := range map[string]string{

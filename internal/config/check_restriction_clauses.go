@@ -52,13 +52,13 @@ func (c *checks) whyNoAllowList(l state.List) string {
 func (c *checks) clauseText(at position, condition state.Condition) {
 	switch text := condition.Text; {
 	case strings.HasPrefix(condition.Header, "!"):
-		c.refusef(at, "%s: ! would be part of the header's name; any client can send a header, so require a key with `auth bearer`", at.word)
+		c.refuseWordsf(at, "%s: ! would be part of the header's name; any client can send a header, so require a key with `auth bearer`", at.word)
 	case isInQuotes(text):
-		c.refusef(at, "%s: the quotes in %s would be part of the text: remove them, also around several words", at.word, text)
+		c.refuseWordsf(at, "%s: the quotes in %s would be part of the text: remove them, also around several words", at.word, text)
 	case slices.Contains([]string{".txt", ".lst", ".list"}, path.Ext(text)):
-		c.refusef(at, "%s tests for the text %s: for the lines of that file, write `header %s in %[2]s`", at.word, text, condition.Header)
+		c.refuseWordsf(at, "%s tests for the text %s: for the lines of that file, write `header %s in %[2]s`", at.word, text, condition.Header)
 	case strings.Contains(text, "|"):
-		c.refusef(at, "%s: %s is one text, not a regular expression: write a line for each, or list them in a file", at.word, text)
+		c.refuseWordsf(at, "%s: %s is one text, not a regular expression: write a line for each, or list them in a file", at.word, text)
 	default:
 		c.headerPhrase(at, at.word, condition, "write a line for each, or list them in a file")
 	}

@@ -38,8 +38,9 @@ func (c *checks) clientLimits(s *state.Service) {
 	}
 }
 
-// withDeclinedLimits adds the commands `no client_conn_max` in the audit log of v to the lines of its files, which
-// may be nil. Such a command may change no setting, but decides for a route's target as that line does.
+// withDeclinedLimits adds the commands `no client_conn_max` and `conn_max auto` in the audit log of v to the lines of
+// its files, which may be nil.
+// Such a command may change no setting, but decides for a route's target as that line does.
 func withDeclinedLimits(files *Mentioned, v *state.View) *Mentioned {
 	declined := map[string]bool{}
 	for _, change := range v.Changes() {
@@ -47,7 +48,7 @@ func withDeclinedLimits(files *Mentioned, v *state.View) *Mentioned {
 		if len(ops) != 1 {
 			continue
 		}
-		if set, ok := ops[0].(state.Set); ok && set.Option == state.OptClientConnMax && set.Value.Int() == 0 {
+		if set, ok := ops[0].(state.Set); ok && (set.Option == state.OptClientConnMax || set.Option == state.OptConnMax) && set.Value.Int() == 0 {
 			declined[subjectOf(set.Service, set.Option.String())] = true
 		}
 	}
@@ -55,6 +56,14 @@ func withDeclinedLimits(files *Mentioned, v *state.View) *Mentioned {
 		return files
 	}
 	return cmp.Or(files, &Mentioned{subjects: map[string]bool{}}).over(&Mentioned{subjects: declined})
+}
+
+// lacksEntrysConnMax reports whether s has `conn_max auto`, but gets clients from a service that has a number and
+// no servers.
+func lacksEntrysConnMax(v *state.View, s *state.Service) bool {
+	return s.ConnMax == 0 && s.HasServers() && slices.ContainsFunc(v.Services, func(from *state.Service) bool {
+		return from.ConnMax > 0 && from.Listen.Text != "" && !from.HasServers() && slices.Contains(v.Reachable(from), s)
+	})
 }
 
 // lacksEntrysLimit reports whether s has no client_conn_max, but gets clients from a service that has one.

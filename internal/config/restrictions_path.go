@@ -40,7 +40,7 @@ func (c *checks) literalPath(at position, r state.Restriction) {
 		return
 	}
 	if written := line.Args[0].Text; foreignPatternAt(r, written) >= 0 {
-		c.refusef(at, "%s is taken literally, not as a pattern: write * for any text, or %s if you mean these characters",
+		c.refuseWordsf(at, "%s is taken literally, not as a pattern: write * for any text, or %s if you mean these characters",
 			at.word, escapedPath(r))
 	}
 }
