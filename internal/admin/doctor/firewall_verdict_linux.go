@@ -80,12 +80,10 @@ func firstPacketStates(chains []*nftables.Chain) []uint32 {
 	return []uint32{expr.CtStateBitNEW}
 }
 
-// isDormant reports whether a table is switched off. The library leaves its flags in network byte
-// order.
+// isDormant reports whether a table is switched off.
 func isDormant(all []*nftables.Table, t *nftables.Table) bool {
-	dormant := binary.NativeEndian.Uint32(binary.BigEndian.AppendUint32(nil, unix.NFT_TABLE_F_DORMANT))
 	return slices.ContainsFunc(all, func(o *nftables.Table) bool {
-		return o.Name == t.Name && o.Family == t.Family && o.Flags&dormant != 0
+		return o.Name == t.Name && o.Family == t.Family && o.Flags&nftables.TableFlagDormant != 0
 	})
 }
 
