@@ -83,6 +83,9 @@ var anyOp = rapid.OneOf(
 	}),
 	op(func(t *rapid.T) SetRoute {
 		patterns := rapid.SampledFrom([]string{"a.test", "A.test.", "*.test/api", "*", "*=/a/", "*/a*.b", "*a*/b", "a..test", NonTLS})
+		if answer := rapid.SampledFrom([]string{"", "", "", "respond 200 a  b", "redirect to /a$path 301", "respond 99"}).Draw(t, "answer"); answer != "" {
+			return SetRoute{Pattern: patterns.Draw(t, "pattern"), Answer: answer, NoCase: rapid.Bool().Draw(t, "nocase")}
+		}
 		return SetRoute{
 			Pattern: patterns.Draw(t, "pattern"), To: rapid.SampledFrom([]string{"", "web", "mail", "no name"}).Draw(t, "to"), Strip: rapid.Bool().Draw(t, "strip"),
 			Prefix: rapid.SampledFrom([]string{"", "", "/a", "/a/"}).Draw(t, "prefix"), NoCase: rapid.Bool().Draw(t, "nocase"),

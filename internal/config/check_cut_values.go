@@ -20,6 +20,9 @@ func (c *checks) cutValues(statements []Statement) {
 	for i := range statements {
 		s := &statements[i]
 		spelling := hashSpellings[s.Keyword.Name]
+		if at := answerAt(s.texts(0)); s.Keyword.Name == "route" && at > 0 {
+			spelling = hashSpellings[s.Args[at].Text]
+		}
 		if spelling == "" || s.No || s.context != InFile || warned[s.Pos] {
 			continue
 		}

@@ -26,6 +26,9 @@ func waysOf(v *state.View) ways {
 	for _, s := range v.Services {
 		readsOnlySNI := s.Listen.Text != "" && !s.HTTP.Heads && !s.TLS.Enabled()
 		for pattern, r := range s.Routes {
+			if r.Answer != "" {
+				continue
+			}
 			if r.Passthrough {
 				all.expectsTLS[r.To] = true
 			}
@@ -127,7 +130,7 @@ func (c *checks) wholeNameRoute(s *state.Service, name string) (best parsedRoute
 	}
 	for _, r := range c.parsedRoutes(s) {
 		covers := r.pattern == r.name && strings.Contains(r.name, "*") && state.NameMatches(r.name, name)
-		if covers && (best.To == "" || state.CompareNames(r.name, best.name) < 0) {
+		if covers && (!best.Exists() || state.CompareNames(r.name, best.name) < 0) {
 			best = r
 		}
 	}

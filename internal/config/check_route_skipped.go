@@ -24,7 +24,7 @@ func (c *checks) skippedRoutes(s *state.Service) {
 		if skip := c.worstSkip(s, c.routesTo(s, to), to); skip != nil {
 			c.reportf(skip.guards, position{s.Name, "route " + skip.by.pattern, 0},
 				"route %s skips route %s of service %s, since a client takes only one: add `route %s %v` here, or the same with service %[3]s if that is intended",
-				skip.by.pattern, skip.skipped.pattern, to.Name, skip.lacking, skip.skipped.Route)
+				skip.by.pattern, skip.skipped.pattern, to.Name, skip.lacking, routeText(skip.skipped.Route))
 		}
 	}
 }
@@ -93,7 +93,7 @@ func findLeavingRoutes(v *state.View, routesOf func(*state.Service) []parsedRout
 	for _, s := range routers {
 		var leaving leavingRoutes
 		for _, r := range routesOf(s) {
-			if r.To == s.Name && !r.Strip {
+			if r.Answer == "" && r.To == s.Name && !r.Strip {
 				continue
 			}
 			leaving.all = append(leaving.all, r)
@@ -122,7 +122,7 @@ func (c *checks) worstSkip(s *state.Service, ours []parsedRoute, to *state.Servi
 			if !skips {
 				continue
 			}
-			if c.restrictsMore(c.View.Service(skipped.To), to) {
+			if c.routeRestrictsMore(skipped.Route, to) {
 				return &skippedRoute{by, *skipped, lacking, true}
 			}
 			if worst == nil {
@@ -166,9 +166,9 @@ func (r *parsedRoute) skips(other *parsedRoute, from, to *state.Service) (patter
 	}
 	inTarget := name + path.String()
 	own := from.Routes[pattern]
-	decided := (own.To != "" && pattern != "*" && (own.NoCase || !other.NoCase || pattern == r.pattern)) ||
-		(name != r.name && from.Routes[name].To != "") ||
-		(inTarget != other.pattern && to.Routes[inTarget].To != "") ||
-		(name != other.name && to.Routes[name].To != "")
+	decided := (own.Exists() && pattern != "*" && (own.NoCase || !other.NoCase || pattern == r.pattern)) ||
+		(name != r.name && from.Routes[name].Exists()) ||
+		(inTarget != other.pattern && to.Routes[inTarget].Exists()) ||
+		(name != other.name && to.Routes[name].Exists())
 	return pattern, !decided
 }

@@ -78,7 +78,7 @@ func (c *checks) answers(s *state.Service) {
 		c.errorf(position{s.Name, "respond", 0}, "respond and redirect to both answer every request: keep one")
 	} else if s.HTTP.RedirectTo.URL != "" && s.HasServers() {
 		c.warnf(position{s.Name, "redirect", 0}, "redirect to answers every request, so the servers get none: "+
-			"to redirect only some names or paths, route them to a service that has this line")
+			"to redirect only some names or paths, write `route NAME redirect to URL`")
 	} else if c.redirectsAll(s) && s.HasServers() {
 		c.warnf(position{s.Name, "redirect", 0}, "redirect https answers every request here, so the servers get none: "+
 			"move them to the service that has the certificate")

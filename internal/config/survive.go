@@ -28,7 +28,7 @@ func (c *checks) survive(s *state.Service) {
 		return
 	}
 	for _, pattern := range s.Routes.Patterns() {
-		if to := c.View.Service(s.Routes[pattern].To); to != nil && !to.Survive {
+		if to := c.View.Target(s.Routes[pattern]); to != nil && !to.Survive {
 			c.warnf(at, "survive has no effect on route %s: service %s needs its own survive", pattern, to.Name)
 		}
 	}

@@ -35,6 +35,8 @@ service sso health tcp zq@\r\n zq@
 service db health_user zq@
 service ping respond 200 zq@ zq@
 service old redirect to https://new.test/?k=zq@ 302
+service site route */ping respond 200 zq@ zq@
+service site route */old nocase redirect to https://new.test/?k=zq@ 301
 `
 
 // markedMistakes are refused, or are faults.

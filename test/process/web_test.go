@@ -211,6 +211,7 @@ func TestPageShowsWhatWasApplied(t *testing.T) {
 	site := rig.WriteFile(t, d.dir, "site.conf", "listen "+d.block.Listen()+"\nhttp\nhealth tcp\nserver "+name+" "+d.backendAddr(0)+`
 route */admin closed
 route old.test moved
+route */ping respond 200 ok
 service closed
 respond 403
 service moved
@@ -223,7 +224,7 @@ redirect to https://new.test 301
 	if err := json.Unmarshal([]byte(d.ask("facts")), &n); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := n.Services[0].RouteStatuses, map[string]int{"*/admin": 403, "old.test": 301}; !maps.Equal(got, want) {
+	if got, want := n.Services[0].RouteStatuses, map[string]int{"*/admin": 403, "*/ping": 200, "old.test": 301}; !maps.Equal(got, want) {
 		t.Errorf("statuses of the routes: got %v, want %v", got, want)
 	}
 
@@ -235,7 +236,7 @@ redirect to https://new.test 301
 			page.look(`return $("now").innerText + $("services").innerText`, &text)
 			return strings.Contains(text, "server "+name+" (") // is down
 		}, func() string { return fmt.Sprintf("no problem names the server:\n%s", text) })
-		contains(t, "the page", text, "Revision 1, made by "+n.Revision.By, "closed (status 403)", "moved (status 301)")
+		contains(t, "the page", text, "Revision 1, made by "+n.Revision.By, "closed (status 403)", "moved (status 301)", "*/ping → status 200")
 		page.look(`return byName("server 0 state leave, server 0 `+name+` (a), server 0 is (b), server 0.1, server 7", "default")`, &text)
 		if want := strings.ReplaceAll("server N state leave, server N (a), server N is (b), server 0.1, server 7", "N", name); text != want {
 			t.Errorf("got %q, want %q", text, want)

@@ -80,6 +80,10 @@ func addSettingFacts(f *facts.Service, v *state.View, s *state.Service) {
 	f.ChecksClients = checksClients(v, s)
 	f.RedirectsToHTTPS = s.HTTP.RedirectPort != 0
 	for pattern, route := range s.Routes {
+		if route.Answer != "" {
+			f.RouteStatuses[pattern] = route.OwnAnswer().Status()
+			continue
+		}
 		f.Routes[pattern] = route.To
 		if route.Passthrough {
 			f.Passthrough = append(f.Passthrough, pattern)

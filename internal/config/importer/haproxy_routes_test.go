@@ -65,6 +65,7 @@ func firstAction(rules []modelRule, keyword string, v visit) string {
 // serverFor follows a request through the new file as pen's manual describes it.
 func serverFor(file string, view *state.View, v visit) string {
 	front := view.Services[slices.IndexFunc(view.Services, func(s *state.Service) bool { return s.Listen.Text != "" })]
+	bestPattern := ""
 	to, bestName, bestPath := front, "", state.Path{}
 	for pattern, route := range front.Routes {
 		name, text := state.SplitPattern(pattern)
@@ -73,10 +74,11 @@ func serverFor(file string, view *state.View, v visit) string {
 			continue
 		}
 		if bestName == "" || cmp.Or(state.CompareNames(name, bestName), path.Compare(bestPath)) < 0 {
-			to, bestName, bestPath = view.Service(route.To), name, path
+			to, bestName, bestPath = view.Target(route), name, path
+			bestPattern = pattern
 		}
 	}
-	if !permits(file, front.ClientACL, v.source) || !permits(file, to.ClientACL, v.source) || to.HTTP.Respond == 403 {
+	if front.Routes[bestPattern].Answer == "respond 403" || !permits(file, front.ClientACL, v.source) || !permits(file, to.ClientACL, v.source) || to.HTTP.Respond == 403 {
 		return "refused"
 	}
 	return to.Servers[0].Name
@@ -132,7 +134,7 @@ func TestRoutesRedirectsAndTLS(t *testing.T) {
 	lost := []string{"!\nroute", "danger: use_backend"}
 	for _, c := range []translation{
 		{"name", "use_backend b if { hdr(Host) -i A.org c.org }", []string{"route a.org b\nroute c.org b\nroute * a\n", "http_forwarded off", "!warning"}},
-		{"a suffix that ends a closed prefix", "http-request deny if { path_end /b } !{ hdr(host) a.org } || { path_beg /a/b }", []string{"route a.org/a/b* f-403\n", "!danger"}},
+		{"a suffix that ends a closed prefix", "http-request deny if { path_end /b } !{ hdr(host) a.org } || { path_beg /a/b }", []string{"route a.org/a/b* respond 403\n", "!danger"}},
 		{"name and path", "acl n hdr_end(host) .a.org; use_backend b if n { path_beg /x/ } || { path -m beg /y/ }", []string{"route */y/* b\nroute *.a.org/x/* b\n", "!warning"}},
 		{"a name past a closed path", "use_backend b if { hdr(host) -i a.org }; " +
 			"use_backend c if { path_beg /admin/ }; backend c; http-request deny", []string{"route a.org/admin/* b\n", "!danger"}},

@@ -24,14 +24,14 @@ func TestRefusalsFailClosed(t *testing.T) {
 		{"status after a lost header", "http-request return hdr X %[src] status 503 if { path /x }", []string{"respond 503\n", "computed header X"}},
 		{"status after a flag", "http-request return default-errorfiles status 503 if { path /x }", []string{"respond 503\n"}},
 		{"header of a refusal", "http-request deny hdr X a if { path /x }; http-after-response del-header x", []string{"warning: http-after-response"}},
-		{"tarpit", "http-request tarpit if { path /x }", []string{"route *=/x f-500\n", "warning: http-request tarpit"}},
+		{"tarpit", "http-request tarpit if { path /x }", []string{"route *=/x respond 500\n", "warning: http-request tarpit"}},
 		{"regular expression", `http-request deny if { path_reg ^/admin/[0-9]+ }`, []string{"route * a\n", closed}},
-		{"part of a path", "http-request deny if { path_sub /.git }", []string{"route */.git* f-403\n", "get through now"}},
+		{"part of a path", "http-request deny if { path_sub /.git }", []string{"route */.git* respond 403\n", "get through now"}},
 		{"in a backend", "use_backend c if { hdr(host) c.org }; backend c; server s 10.0.0.3:80; http-request deny if { hdr(key) 1 } { path /x }", []string{closed}},
 		{"by a backend", "use_backend c if METH_POST { path /x }; backend c; http-request deny", []string{closed}},
 		{"backends by address", "frontend g; bind :81; use_backend a if { src 10.0.0.0/8 }; use_backend b if { src 192.0.2.1 }", []string{"permit 10.0.0.0/8", "!permit 192.0.2.1", "danger: use_backend"}},
-		{"nothing named", "http-request deny if HTTP_1.0", []string{"!\nrespond", "danger: http-request deny", "get through now"}},
-		{"exception in doubt", "http-request allow if { hdr(key) 1 }; http-request deny if { path /x }", []string{"route *=/x f-403\n", "danger: http-request allow"}},
+		{"nothing named", "http-request deny if HTTP_1.0", []string{"!respond 4", "danger: http-request deny", "get through now"}},
+		{"exception in doubt", "http-request allow if { hdr(key) 1 }; http-request deny if { path /x }", []string{"route *=/x respond 403\n", "danger: http-request allow"}},
 		{
 			"before and after the PROXY header", "frontend g; bind :81 accept-proxy; default_backend b; tcp-request connection reject unless { src 10.5.0.0/24 }; tcp-request session reject if { src 192.0.2.1 }",
 			[]string{"acl g permit 10.5.0.0/24\nacl g-2 deny 192.0.2.1\n", "proxy_in g\nclient_acl g-2\n", "danger: tcp-request connection reject"},
@@ -45,10 +45,10 @@ func TestARequestWithoutAServerIsRefusedAsItsModeSays(t *testing.T) {
 	const head = "defaults; mode http; backend a; server s 10.0.0.1:80; backend empty; frontend f; bind :80; use_backend a if { hdr(host) a.org }; "
 	const tcp = "mode tcp; tcp-request inspect-delay 5s; tcp-request content accept if HTTP; "
 	for _, c := range []translation{
-		{"HTTP", "", []string{"route * f-503\n"}},
-		{"TCP", tcp, []string{"route * f-403\n"}},
-		{"TCP with a rule for HTTP", tcp + "http-request set-header X a", []string{"route * f-403\n"}},
-		{"TCP into an HTTP backend", tcp + "default_backend empty", []string{"route * f-503\n"}},
+		{"HTTP", "", []string{"route * respond 503\n"}},
+		{"TCP", tcp, []string{"route * respond 403\n"}},
+		{"TCP with a rule for HTTP", tcp + "http-request set-header X a", []string{"route * respond 403\n"}},
+		{"TCP into an HTTP backend", tcp + "default_backend empty", []string{"route * respond 503\n"}},
 	} {
 		c.run(t, "haproxy.cfg", head, "")
 	}
@@ -113,12 +113,12 @@ func TestFormsOfConditions(t *testing.T) {
 		{"SNI without TLS", "use_backend b if { ssl_fc_sni a.org }", []string{"!\nroute", "!danger"}},
 		{"SNI with HTTP", "bind :443 ssl crt a.pem; use_backend b if { ssl_fc_sni a.org }", []string{"route a.org b\n", "danger: use_backend: with `http`"}},
 		{"default without TLS", "mode tcp; use_backend b if { req.ssl_sni a.org }", []string{"danger: default_backend: routes by SNI"}},
-		{"no default", "frontend g; bind :81; use_backend b if { path /b }", []string{"route * g-503\n", "!warning"}},
+		{"no default", "frontend g; bind :81; use_backend b if { path /b }", []string{"route * respond 503\n", "!warning"}},
 		{"loop", "use_backend b if { hdr(key) w }; default_backend c; backend c; redirect location https://w.org/ code 301", []string{"\nUNRESOLVED ", "may loop"}},
 		{"too many services", redirects.String() + "http-request deny if { path /x }", []string{"\nUNRESOLVED ", "256 services"}},
-		{"all of IPv6", "http-request deny if { path /x } { src ::/0 }", []string{"route *=/x f-403\n", "!danger"}},
+		{"all of IPv6", "http-request deny if { path /x } { src ::/0 }", []string{"route *=/x respond 403\n", "!danger"}},
 		{"all of IPv4", "http-request deny unless { src 0.0.0.0/0 }", []string{"permit ::1\n", "deny ::/0\n", "!danger"}},
-		{"port without a name", "http-request deny if { hdr_end(host) :80 }", []string{"!\nrespond", "danger: http-request deny"}},
+		{"port without a name", "http-request deny if { hdr_end(host) :80 }", []string{"!respond 4", "danger: http-request deny"}},
 		{"monitor with a query", "monitor-uri /up?x", []string{"danger: monitor-uri"}},
 		{"monitor at the root", "monitor-uri /", []string{"danger: monitor-uri: routes ignore the query"}},
 		{"mapped address", "http-request deny if { src ::ffff:10.0.0.0/104 } !{ src 10.1.0.0/16 }", []string{"permit 10.1.0.0/16\nacl f deny 10.0.0.0/8\n", "!danger"}},
@@ -143,7 +143,7 @@ func TestListsAndCertificatesInFiles(t *testing.T) {
 	}
 	for _, c := range []translation{
 		{"addresses", "; tcp-request connection reject unless { src -f friends }", []string{"acl l permit ::1\nacl l permit 10.0.0.0/8\n", "!warning"}},
-		{"trailing blank", "; mode http; http-request deny if { hdr(host) -f names }", []string{"route b.org l-403\n", `danger: "b.org ": `}},
+		{"trailing blank", "; mode http; http-request deny if { hdr(host) -f names }", []string{"route b.org respond 403\n", `danger: "b.org ": `}},
 		{"missing addresses", "; tcp-request connection reject unless { src -f gone }", []string{"\nUNRESOLVED ", "danger: "}},
 		{"certificates", "ssl crt certs.d/ crt-list certs crt c.pem", []string{"ssl_certificate certs.d/ a.pem b.pem c.pem\n", "!warning"}},
 		{"client certificates for one name", "ssl crt-list strict", []string{"danger: crt-list"}},

@@ -37,7 +37,7 @@ func TestNoSilentLossOfHaproxy(t *testing.T) {
 		{"accept ends one stage", "tcp-request connection accept if { src 10.0.0.0/8 }; http-request deny if { src 10.1.0.0/16 }", []string{"deny 10.1.0.0/16", "!permit 10.0.0.0/8", "!warning"}},
 		{"two stages refuse", "http-request deny unless { src 10.0.0.0/8 }; tcp-request connection reject if { src 10.1.0.0/16 }", []string{"deny 10.1.0.0/16\nacl web permit 10.0.0.0/8", "!warning"}},
 		{"two stages permit", "tcp-request connection reject unless { src 10.0.0.0/8 }; http-request deny unless { src 10.1.0.0/16 }", []string{"permit 10.1.0.0/16", "!permit 10.0.0.0/8", "!warning"}},
-		{"exception of a refusal", "http-request allow if { path /open }; http-request deny", []string{"route *=/open web-2\nroute * web-403\n", "!warning"}},
+		{"exception of a refusal", "http-request allow if { path /open }; http-request deny", []string{"route *=/open web-2\nroute * respond 403\n", "!warning"}},
 		{"absolute URL", "http-request deny if { url_beg http: https: }", []string{"UNRESOLVED (access) haproxy.cfg:6: http-request deny"}},
 		{"no path", "http-request deny unless { path_beg / }", []string{"UNRESOLVED (access) haproxy.cfg:6: http-request deny"}},
 		{"no name", "http-request allow if { hdr_reg(host) .* }; http-request deny", []string{"UNRESOLVED (access) haproxy.cfg:6: http-request allow"}},

@@ -28,6 +28,7 @@ func (w *writer) setup(s *setup) {
 	for _, l := range s.head {
 		w.add("", l)
 	}
+	s.answerInRoutes()
 	names := map[string]bool{}
 	for _, service := range s.services {
 		service.name = unique(names, config.PlainServiceName(service.name))
@@ -40,7 +41,9 @@ func (w *writer) setup(s *setup) {
 	for _, service := range s.services {
 		w.service(service, s.clustered())
 		for _, r := range service.routes {
-			if slices.Contains(s.services, r.to) {
+			if r.to == nil {
+				w.add(service.name, line{r.at, strings.Fields("route " + r.pattern + " " + r.answer)})
+			} else if slices.Contains(s.services, r.to) {
 				words := []string{"route", r.pattern, r.to.name}
 				if r.passthrough {
 					words = append(words, "passthrough")

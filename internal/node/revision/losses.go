@@ -72,8 +72,8 @@ func reachedWithoutHTTP(v *state.View) map[string]bool {
 	for _, s := range v.Services {
 		if s.Listen.Text != "" && !s.HTTP.Heads {
 			reached[s.Name] = true
-			for _, r := range s.Routes {
-				reached[r.To] = true
+			for to := range s.RouteTargets() {
+				reached[to] = true
 			}
 		}
 	}

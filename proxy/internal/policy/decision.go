@@ -93,11 +93,3 @@ func (d *Decision) SelectsLike(o *Decision) bool {
 func (d *Destination) Target(entry *Service) *Service { return cmp.Or(d.Service, d.Answerer, entry) }
 
 func (d *Destination) isAnswered() bool { return d.Service == nil }
-
-// showsSite reports whether d gives the client content of the service, rather than an error, an ACME
-// challenge or a redirect to HTTPS. A password must not be asked for before that redirect.
-func (d *Destination) showsSite() bool {
-	return d.Service != nil ||
-		d.Reason == Responded ||
-		(d.Reason == Redirected && d.Answerer.backend.Spec().HTTP.RedirectPort == 0)
-}

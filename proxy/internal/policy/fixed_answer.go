@@ -18,11 +18,13 @@ var (
 // answers reports whether a service redirects to HTTPS, or has a fixed answer for all requests.
 func answers(h *state.HTTP) bool { return h.RedirectPort != 0 || h.AnswersAll() }
 
-// answerFixed applies the target's `redirect` or `respond`.
+// answerFixed applies the `redirect` or `respond` of the request's route, or else of its target.
 func (q *inquiry) answerFixed() {
 	to := &q.target
 	switch h := &to.spec.HTTP; {
 	case q.isAnswered():
+	case q.routeAnswer != nil:
+		q.answerWith(q.routeAnswer)
 	case h.RedirectPort != 0 && !q.Parser.IsHTTPS() && to.access != denied:
 		q.redirectToHTTPS(h.RedirectPort)
 	case to.access != permitted:
@@ -31,35 +33,41 @@ func (q *inquiry) answerFixed() {
 		// already came by HTTPS. A redirect would loop, and a 503 would report an outage.
 		q.answer(nil, NoRoute, onlyRedirects)
 	case h.AnswersAll():
-		// The rest of the destination stays, since `path` lines are matched against the rewritten path.
-		q.Service = nil
-		q.Answerer = to.service
-		q.Reason, q.Response = q.fixedResponse(h)
+		q.answerWith(new(h.Answer()))
 	}
+}
+
+// answerWith makes the target give an answer. The rest of the destination stays, since `path` lines are
+// matched against the rewritten path.
+func (q *inquiry) answerWith(a *state.Answer) {
+	q.Service = nil
+	q.Answerer = q.target.service
+	q.Reason, q.Response = q.fixedResponse(a)
 }
 
 func (q *inquiry) redirectToHTTPS(port int) {
 	if redirect := http1.RedirectToHTTPS(&q.url, port); redirect != nil {
 		q.answer(q.target.service, Redirected, redirect)
+		q.sentToHTTPS = true
 	} else {
 		q.refuseTarget(errNoHost)
 	}
 }
 
 // fixedResponse returns the response of `redirect to` or `respond`.
-func (q *inquiry) fixedResponse(h *state.HTTP) (Reason, *http1.Response) {
-	if h.Respond == 0 {
+func (q *inquiry) fixedResponse(a *state.Answer) (Reason, *http1.Response) {
+	if a.Respond == 0 {
 		url := q.url
 		if q.path != "" {
 			url.Path = []byte(q.path)
 		}
-		return Redirected, http1.RedirectTo(h.RedirectTo, &url, int(q.strip))
+		return Redirected, http1.RedirectTo(a.Redirect, &url, int(q.strip))
 	}
-	if body, _ := health.Unescape(h.RespondBody); body != "" { // the configuration parser has checked the escapes
-		return Responded, &http1.Response{Status: int(h.Respond), Body: body}
+	if body, _ := health.Unescape(a.Body); body != "" { // the configuration parser has checked the escapes
+		return Responded, &http1.Response{Status: int(a.Respond), Body: body}
 	}
-	if page := q.target.service.unavailable(q.Entry, nil); page != nil && h.Respond == http.StatusServiceUnavailable {
+	if page := q.target.service.unavailable(q.Entry, nil); page != nil && a.Respond == http.StatusServiceUnavailable {
 		return Responded, page
 	}
-	return Responded, http1.StatusResponse(int(h.Respond))
+	return Responded, http1.StatusResponse(int(a.Respond))
 }

@@ -57,6 +57,9 @@ func (d dice) route() modelRoute {
 		to:    d.pick("app", "api"),
 		strip: d.oneIn(2),
 	}
+	if !r.strip && d.oneIn(3) {
+		r.to = ""
+	}
 	r.exact = r.path != "" && !r.strip && d.oneIn(4)
 	r.nocase = r.path != "" && d.oneIn(4)
 	r.prefix = onlyIf(r.strip && (r.path == "" || d.oneIn(3)), d.pick("/admin", "/v2"))

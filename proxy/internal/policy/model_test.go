@@ -34,7 +34,7 @@ type modelLine struct {
 }
 
 type modelRoute struct {
-	name, path, to string
+	name, path, to string // without to, the route responds with status 410
 	exact, nocase  bool
 	strip          bool
 	prefix         string
@@ -176,6 +176,14 @@ func (v *visit) findTarget() bool {
 	}
 	switch {
 	case !admitted:
+	case routed && route.to == "":
+		isChallenge := v.reads() && v.routed == otherChallenge
+		if v.findsClosed(v.front) && !isChallenge {
+			v.refuseIf(true, http.StatusServiceUnavailable)
+			return false
+		}
+		v.status = http.StatusGone
+		return true
 	case routed:
 		v.target = v.serviceNamed(route.to)
 		v.expectation.path = route.rewrite(v.routed)
@@ -380,7 +388,7 @@ func (s *modelSite) String() string {
 	}
 	writeIf(s.clientFrom, "client_from X-Forwarded-For cdn")
 	for _, r := range s.routes {
-		writeIf(true, r.pattern(), r.to, onlyIf(r.nocase, "nocase"), onlyIf(r.strip, "strip"), r.prefix)
+		writeIf(true, r.pattern(), r.to, onlyIf(r.nocase, "nocase"), onlyIf(r.strip, "strip"), r.prefix, onlyIf(r.to == "", "respond 410"))
 	}
 	for _, d := range s.diverts {
 		writeIf(d.method != "", "divert method", d.method, d.to)

@@ -111,3 +111,22 @@ func TestAnOldBareServicePassesOnlyItsOwnTunnels(t *testing.T) {
 	newSite(t, server, unasked("front")).expect("front www.test:443", clerk, "CONNECT www.test:443")
 	newSite(t, toApp+app+"listen 8081; http", unasked("app")).expect("405 app", clerk, "CONNECT www.test:443")
 }
+
+func TestAnAnswerInARoute(t *testing.T) {
+	const routes = "route */app app; route old.test redirect to https://www.test$path 301; route *=/app/ping respond 200 a  b\\n; "
+	s := newSite(t, routes+"route */gone nocase respond 410; route a.test respond; "+app+"service respond; "+server)
+	moved := s.expect("301 front", clerk, "GET //a/b?c", "Host: old.test")
+	equal(t, "location", moved.Response.Location, "https://www.test//a/b?c")
+	equal(t, "reason", moved.Reason, policy.Redirected)
+	equal(t, "body", s.expect("200 front", clerk, "GET /app/ping").Response.Body, "a  b\n")
+	s.expect("app /app/ping/more", clerk, "GET /app/ping/more")
+	s.expect("410 front", clerk, "GET /GONE/x")
+	s.expect("400 front", clerk, "GET /app/../gone")
+	s.expect("respond /", clerk, "GET /", "Host: a.test")
+	equal(t, "a relayed client is refused", s.services["front"].RouteByName(netip.Addr{}, []byte("old.test"), false), nil)
+
+	// The redirect of a route shows the site, even where the other requests are sent to HTTPS unchecked.
+	s.configure("redirect https; path /closed deny; " + routes + app)
+	s.expect("403 front", clerk, "GET /closed", "Host: old.test")
+	equal(t, "location", s.expect("301 front", clerk, "GET /closed").Response.Location, "https://www.test/closed")
+}

@@ -158,7 +158,7 @@ func (s *Service) followRequest(sample Sample) Outcome {
 		o.Fate = InMaintenance
 	case o.Status >= http.StatusBadRequest:
 		o.Fate = Refused
-	case q.Reason == Redirected && !isHTTPS && o.Service.HTTP.RedirectPort != 0:
+	case q.sentToHTTPS:
 		o.Fate = SentToHTTPS
 	default:
 		o.Fate = Answered

@@ -37,7 +37,8 @@ type pathRoute struct {
 // Match is where a request goes. The zero value means that no route matches.
 type Match struct {
 	Service     string
-	Passthrough bool // the name's TLS is not ended, so no request may take this route
+	Answer      string // the route's own answer in place of a Service, see state.Route
+	Passthrough bool   // the name's TLS is not ended, so no request may take this route
 	Rewrite
 }
 
@@ -50,6 +51,8 @@ type Rewrite struct {
 // String describes the match for the log.
 func (m Match) String() string {
 	switch {
+	case m.Answer != "":
+		return "a route with an answer"
 	case m.Service == "":
 		return "no route"
 	case m.Rewrite != Rewrite{}:
@@ -70,7 +73,7 @@ func New(routes state.Routes) *Table {
 		name, path := to.Split(pattern)
 		t.hasPaths = t.hasPaths || name != pattern
 		t.hasWildNames = t.hasWildNames || (name != "*" && strings.Contains(name, "*"))
-		r := pathRoute{path, Match{Service: to.To, Passthrough: to.Passthrough}, name}
+		r := pathRoute{path, Match{Service: to.To, Answer: to.Answer, Passthrough: to.Passthrough}, name}
 		names := exact
 		if state.IsPartialName(name) {
 			names = partial

@@ -391,7 +391,9 @@ function targetLabel(condition, service, status) {
   return [`${condition} → ${service}${note}`, target && target.level !== "ok" ? colours[target.level] : ""];
 }
 
-function routeLabel(s, pattern, to) {
+function routeLabel(s, pattern) {
+  const to = s.routes?.[pattern];
+  if (to === undefined) return [`${pattern} → status ${s.route_statuses[pattern]}`, ""];
   if (s.passthrough?.includes(pattern)) return [`${pattern} → ${to} (passthrough)`, ""];
   return targetLabel(pattern, to, s.route_statuses?.[pattern]);
 }
@@ -423,7 +425,7 @@ function showSetup(e, s, n) {
     ["Certificates", [s.certificates ?? [], s.file_certificate ?? []].flat().map((c) => certificateLabel(c, n.time))],
     ["Clients", clientLabels(s)],
     ["Redirect", s.redirects_to_https ? [["to HTTPS", ""]] : []],
-    ["Routes", Object.entries(s.routes ?? {}).map(([pattern, to]) => routeLabel(s, pattern, to))],
+    ["Routes", Object.keys({ ...s.routes, ...s.route_statuses }).sort().map((pattern) => routeLabel(s, pattern))],
     ["Diverted", (s.diverts ?? []).map((d) => targetLabel(d.condition, d.service, d.status))],
     ["Paths", (s.protected_paths ?? []).map(pathLabel)],
   ].filter(([, labels]) => labels.length);
