@@ -167,11 +167,34 @@ func benchmarks() []benchmark {
 		{Name: "pair", Rounds: 3, Command: []string{"failover", "-pair"}},
 		{Name: "connections", Rounds: 3, Command: []string{"failover", "-connections", "-run=^(move|killed|power lost)$"}},
 	}
+	all = append(all, compressionCases()...)
 	all = append(all, capacityCases()...)
 	for i := range all {
 		all[i].setDefaults()
 	}
 	return all
+}
+
+// compressionCases returns a case for each kind and size of text. A slice must stay well within the burst
+// of 100 ms after which pen stops compressing.
+func compressionCases() []benchmark {
+	var (
+		html   = load.Text{File: "/usr/share/doc/haproxy/html/configuration.html", Type: "text/html"}
+		json   = load.Text{File: "/usr/share/iso-codes/json/iso_3166-2.json", Type: "application/json"}
+		script = load.Text{File: "/usr/share/javascript/jquery-ui/jquery-ui.min.js", Type: "text/javascript"}
+	)
+	small := func(t load.Text) load.Shape { return load.Shape{Text: t, Down: 100_000, Workers: 4} }
+	large := func(t load.Text) load.Shape {
+		return load.Shape{Text: t, Down: 1_000_000, Workers: 2, Volleys: 1, Each: 1}
+	}
+	return []benchmark{
+		{Name: "gzip-html", Shape: small(html)},
+		{Name: "gzip-json", Shape: small(json)},
+		{Name: "gzip-js", Shape: small(script)},
+		{Name: "gzip-html-large", Shape: large(html)},
+		{Name: "gzip-json-large", Shape: large(json)},
+		{Name: "gzip-js-large", Shape: large(script)},
+	}
 }
 
 func (b *benchmark) setDefaults() {

@@ -95,7 +95,11 @@ func (j job) servers() []netip.AddrPort {
 func (j job) serve() error {
 	failed := make(chan error)
 	for _, at := range j.servers() {
-		go func() { failed <- load.Serve(j.Case.Protocol, at) }()
+		if j.Case.Compresses() {
+			go func() { failed <- load.ServeText(j.Case.Shape, at) }()
+		} else {
+			go func() { failed <- load.Serve(j.Case.Protocol, at) }()
+		}
 	}
 	return <-failed
 }
@@ -166,7 +170,13 @@ func (j job) measureProxies() (r report.Round, err error) {
 	if err != nil {
 		return r, err
 	}
-	return j.observe(proxies, clients.Run)
+	if r, err = j.observe(proxies, clients.Run); err != nil {
+		return r, err
+	}
+	for i, size := range clients.Packed() {
+		r.Used[i].Packed = float64(size)
+	}
+	return r, nil
 }
 
 // observe returns what each instance uses during the work, after a warm-up. All of its CPU time

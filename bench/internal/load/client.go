@@ -85,11 +85,13 @@ func (c *client) operate() (err error) {
 			return err
 		}
 	}
-	switch c.Protocol {
-	case TCP:
+	switch {
+	case c.Protocol == TCP:
 		err = c.roundTrip()
-	case UDP:
+	case c.Protocol == UDP:
 		err = c.query()
+	case c.Compresses():
+		err = c.requestText()
 	default:
 		err = c.request()
 	}

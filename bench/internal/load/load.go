@@ -34,6 +34,7 @@ type Shape struct {
 	Browser  bool // a browser's headers, cookies and several paths
 	Keys     int  // each request of HTTP/1 has one of so many values in the query parameter room
 	Down, Up int  // bytes in the bodies of HTTP, at most MaxBody
+	Text     Text // if set, the responses have this text, and the proxies must compress it
 	Life     int  // operations per connection; 0: no limit
 	Sources  int  // client addresses
 	Workers  int  // operations in flight
@@ -43,6 +44,9 @@ type Shape struct {
 	// Rate replaces the slices: all proxies get so many operations a second, at the same time.
 	Rate int
 }
+
+// Compresses reports whether the proxies compress the responses.
+func (s Shape) Compresses() bool { return s.Text != Text{} }
 
 // MaxBody is the size of the largest body.
 const MaxBody = 1 << 20
@@ -60,6 +64,8 @@ type target struct {
 	workers []worker
 	lost    atomic.Int64 // datagrams
 	dialed  atomic.Int64 // connections
+	text    []byte       // the body, with Text
+	packed  atomic.Int64 // bytes of compressed bodies
 }
 
 // Clients are the clients of all proxies. Their connections last as long as the process.
@@ -72,8 +78,15 @@ type Clients struct {
 // Connect makes each worker's first operation. Source addresses are from the /16 at network.
 func Connect(s Shape, network netip.Addr, proxies []netip.AddrPort) (*Clients, error) {
 	c := &Clients{shape: s}
+	var text []byte
+	if s.Compresses() {
+		var err error
+		if text, err = s.Text.read(s.Down); err != nil {
+			return nil, err
+		}
+	}
 	for _, addr := range proxies {
-		c.targets = append(c.targets, &target{Shape: s, addr: addr, network: network})
+		c.targets = append(c.targets, &target{Shape: s, addr: addr, network: network, text: text})
 	}
 	// The proxies take turns, so that none has its sockets better placed in memory.
 	for range s.Workers {
@@ -111,6 +124,9 @@ func (t *target) repeat(w worker, times int) error {
 // Run works for about d, and returns the number of operations that each proxy got. It fails at a
 // wrong answer, or if a proxy loses more than 1 % of the datagrams.
 func (c *Clients) Run(d time.Duration) (operations int, err error) {
+	for _, t := range c.targets {
+		t.packed.Store(0)
+	}
 	run := c.runSlices
 	if c.shape.Rate > 0 {
 		run = c.runAtRate

@@ -30,6 +30,9 @@ func (r Result) String() string {
 		for i, stage := range stages {
 			r.memory(i).listValues(&b, stage, "KiB")
 		}
+	case first.Used[0].Packed > 0:
+		r.cpu().list(&b, r.costs, r.cpu().verdict())
+		r.size().listValues(&b, "size of a body", "KB")
 	case first.Direct > 0:
 		r.cpu().listValues(&b, "beyond a direct connection", "µs")
 	default:

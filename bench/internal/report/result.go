@@ -38,11 +38,18 @@ type Usage struct {
 	CPU               float64 // seconds
 	WakeUps           float64
 	Written, Resident float64 // bytes
+	Packed            float64 // bytes of compressed bodies
 }
 
 // Max returns the larger of each figure.
 func (u Usage) Max(v Usage) Usage {
-	return Usage{max(u.CPU, v.CPU), max(u.WakeUps, v.WakeUps), max(u.Written, v.Written), max(u.Resident, v.Resident)}
+	return Usage{
+		CPU:      max(u.CPU, v.CPU),
+		WakeUps:  max(u.WakeUps, v.WakeUps),
+		Written:  max(u.Written, v.Written),
+		Resident: max(u.Resident, v.Resident),
+		Packed:   max(u.Packed, v.Packed),
+	}
 }
 
 // A Round is a period in which all contenders had the same work.
