@@ -36,11 +36,27 @@ func TestRulesForOneHeaderReplaceOrFollowEachOther(t *testing.T) {
 	}
 }
 
+func TestUserNeedsARequestRuleAndLevel13(t *testing.T) {
+	if err := (HeaderRule{Response: true, Action: HeaderSet, Name: "A", Value: "$user"}).Check(); err == nil {
+		t.Error("a response rule with $user is accepted")
+	}
+	for rule, want := range map[HeaderRule]Level{
+		ruleOf("set A name=$user"): 13,
+		ruleOf("set A $$user"):     BaseLevel,
+		{Response: true, Action: HeaderAppend, Name: "A", Value: "$user"}: BaseLevel, // literal text
+	} {
+		if got := RequiredLevel([]Op{SetHeader{Rule: rule}}); got != want || rule.Check() != nil {
+			t.Errorf("%v: got level %d, %v; want %d", rule, got, rule.Check(), want)
+		}
+	}
+}
+
 func TestHeaderRulesThatAreRefused(t *testing.T) {
 	for line, want := range map[string]string{
 		"set Content-Length 1": "framing", "remove transfer_encoding": "framing", "add Connection x": "framing", "set Upgrade h2c": "framing",
 		"remove Host": "exactly one", "add Host a": "exactly one", "set A: b": "not a valid header name", "set A": "needs a value", "remove A b": "leave that out",
 		"set A b\r\nC: d": "control character", "set A $clint": "unknown variable $clint", "set A 5$": "unknown variable $:", "set A b #c": "comment",
+		"add A $user":                        "only in header request set",
 		"set A " + strings.Repeat("b", 4000): "3800 bytes",
 	} {
 		if err := ruleOf(line).Check(); err == nil || !strings.Contains(err.Error(), want) {
