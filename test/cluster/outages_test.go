@@ -23,6 +23,7 @@ const (
 func beginStoredSite(t *testing.T, nodes int) *suite {
 	s := releasedSite{nodes: nodes, stored: true}.prepare(t)
 	must(t, s.Start(s.Nodes...))
+	s.awaitReply(t, s.Nodes[0], "seen from", "cluster")
 	s.slow(t, s.Nodes[0], "apply", "site.conf") // it waits for the cluster to form
 	s.serves(t)
 	return s
