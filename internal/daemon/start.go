@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"time"
@@ -63,6 +64,9 @@ func Run(ctx context.Context, c Config) error {
 		foreground = foreground || c.Foreground
 		switch {
 		case !listening:
+			for _, e := range file.Warnings { // one may explain it, such as a comment that hides the file's lines
+				fmt.Fprintln(c.Stderr, config.SecretsOf(nil).HideError(e))
+			}
 			from.refuse(ErrNothingToDo)
 			return ErrNothingToDo
 		case from != nil: // the old process has detached already, if that was wanted
