@@ -93,7 +93,7 @@ func settingsOps(t *rapid.T, service string) []state.Op {
 		{Text: "/run/pen.sock"},
 		{Text: "10.0.0.10", Addr: netip.MustParseAddrPort("10.0.0.10:0")},
 		{Text: ":::80", Addr: netip.MustParseAddrPort("[::]:80")},
-		{Text: "www1:http", Addr: netip.MustParseAddrPort("10.0.1.1:80")},
+		{Text: "www6:http", Addr: netip.MustParseAddrPort("[2001:db8::6]:80")},
 	}).Draw(t, "listen")))
 	for i := range rapid.IntRange(0, 4).Draw(t, "servers") {
 		s := anyServer(t)

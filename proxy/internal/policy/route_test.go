@@ -104,11 +104,11 @@ func TestRoutesLastWhileTheLinesDo(t *testing.T) {
 	s.expect("404 front", clerk, "GET /")
 }
 
-func TestAnOldBareServicePassesOnlyItsOwnTunnels(t *testing.T) {
+func TestAMigratedBareServicePassesNoTunnels(t *testing.T) {
 	unasked := func(service string) state.Op {
 		return state.Set{Service: service, Option: state.OptHTTPConnect, Value: state.Int(int(state.ConnectKept))}
 	}
-	newSite(t, server, unasked("front")).expect("front www.test:443", clerk, "CONNECT www.test:443")
+	newSite(t, server, unasked("front")).expect("405 front", clerk, "CONNECT www.test:443")
 	newSite(t, toApp+app+"listen 8081; http", unasked("app")).expect("405 app", clerk, "CONNECT www.test:443")
 }
 
