@@ -57,7 +57,7 @@ func TestANameThatIsGoneBlocksNoRevision(t *testing.T) {
 				w.revises("apply -", w.site(head, server+" max 2"), "revision 2\n", warning)
 				w.awaitServer(last, 2)
 				w.revises("edit -", oneFile(2, "site.conf", w.text(head, server+" max 3")), "revision 3\n", warning)
-				w.revises("replace -", oneFile(0, "site.conf", w.text(head, server+" max 4")), "revision 4\n", warning)
+				w.revises("replace - anyway", oneFile(0, "site.conf", w.text(head, server+" max 4")), "revision 4\n", warning)
 				w.revises("rollback", noUpload, "revision 5\n", warning)
 				w.awaitServer(last, 3)
 				w.works("server 0 max 9")

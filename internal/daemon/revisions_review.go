@@ -17,8 +17,8 @@ func reviewDraft(ctx context.Context, request revision.Request, draft *revision.
 	r := review.Of(ctx)
 	r.SetText(draft.Statements, nil)
 	for _, e := range draft.Undone {
-		if request.MustKeep(e) {
-			r.Object("", undoText(e)+": fetch the current text with penctl revisions show "+e.File)
+		if draft.MustKeep(request, e) {
+			r.Object("", undoText(e)+": change that line with penctl edit, or fetch the current text with penctl revisions show "+e.File)
 		}
 	}
 	for _, reason := range draft.Objections {

@@ -17,7 +17,7 @@ import (
 const (
 	maxSuperseded = 32  // versions of one file: the applied one, and the latest
 	maxRetired    = 100 // replaced files that the text no longer names
-	maxEdits      = 32  // the latest
+	maxEdits      = 32  // see latestEdits
 	maxEditLines  = 64  // changed lines of each edit
 )
 
@@ -61,7 +61,22 @@ func recordAmendment(last, next *state.Files, r state.Revision, byReplace bool) 
 			})
 		}
 	}
-	next.Edits = next.Edits[max(0, len(next.Edits)-maxEdits):]
+	next.Edits = latestEdits(next.Edits)
+}
+
+// latestEdits returns at most maxEdits of the amendments. Those of `replace` go first, except for the newest, or
+// a block list from cron would push out every edit.
+func latestEdits(all []state.Edit) []state.Edit {
+	for len(all) > maxEdits {
+		oldest := max(0, slices.IndexFunc(all[:len(all)-1], func(e state.Edit) bool { return !isByEdit(e) }))
+		all = slices.Delete(all, oldest, oldest+1)
+	}
+	return all
+}
+
+func isByEdit(e state.Edit) bool {
+	command, _ := Origin(e.By)
+	return command == "edit"
 }
 
 // lineChanges returns the Lines of the edit that turns the file name in from into its version in to:
@@ -103,11 +118,10 @@ func undoneEdits(last, next *state.Files) (undone []state.Edit) {
 	return undone
 }
 
-// MustKeep reports whether undoing an edit is a reason to refuse the request. A text that `replace` has
-// changed is not protected, since cron does that to block lists.
-func (r Request) MustKeep(e state.Edit) bool {
-	command, _ := Origin(e.By)
-	return r.Applies() && command == "edit"
+// MustKeep reports whether undoing an edit is a reason to refuse the request for the draft. Cron replaces block
+// lists, so a `replace` is not protected, and may undo an edit of any text but the main one.
+func (d *Draft) MustKeep(r Request, e state.Edit) bool {
+	return isByEdit(e) && (r.Applies() || e.File == d.Files.Main)
 }
 
 // complete gives the files of the last of these revisions what an older program has not recorded, as

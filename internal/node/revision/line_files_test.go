@@ -102,10 +102,9 @@ func TestAnApplyThatLosesAnEdit(t *testing.T) {
 	}
 }
 
-func TestOnlyAnEditIsLostAndOnlyByAnApply(t *testing.T) {
+func TestUndoingAReplaceIsOnlyANotice(t *testing.T) {
 	s := newStore(t, state.BaseLevel)
 	s.apply(accepted, "timeout 3\n")
-	s.edit("site", "timeout 4\n")
 	s.replace(accepted, "site", "timeout 5\n")
 	if d := s.revise("apply", upload("site", "site", "timeout 6\n"), accepted); len(d.Undone) == 0 {
 		t.Errorf("got %v, want a notice of the replace", d.Undone)

@@ -65,7 +65,7 @@ func (s *store) revise(command string, r Request, want string) *Draft {
 	}
 	got := slices.Clone(d.Objections)
 	for _, e := range d.Undone {
-		if r.MustKeep(e) {
+		if d.MustKeep(r, e) {
 			got = append(got, fmt.Sprint("edit ", e.Revision))
 		}
 	}
@@ -209,4 +209,28 @@ func TestARestoreKeepsTheRemovalsOfBothSides(t *testing.T) {
 	}
 	s.add(files, "restore, ann")
 	s.replace("of bob and eve:", "f", key("ann", 1)+key("ann", 2)+key("bob", 3)+key("eve", 4))
+}
+
+func TestAnEditOutlastsTheBlockListsOfCron(t *testing.T) {
+	const site = "include list\n"
+	list := func(n int) string { return fmt.Sprintf("acl blocked deny 192.0.2.%d\n", n) }
+	s := newStore(t, state.NewestLevel)
+	s.apply(accepted, site, "list", list(0))
+	s.edit("site", site+"path /admin deny\n")
+	s.edit("list", list(0)+list(200))
+	for n := range maxEdits + 1 {
+		s.replace(accepted, "list", list(n+1))
+	}
+	if got := len(s.files().Edits); got != maxEdits {
+		t.Errorf("got %d remembered amendments, want %d", got, maxEdits)
+	}
+	s.apply("edit 2", site+"timeout 9\n", "list", list(0))
+}
+
+func TestAReplaceOfTheMainTextUndoesNoEdit(t *testing.T) {
+	s := newStore(t, state.NewestLevel)
+	s.apply(accepted, "timeout 7\n")
+	s.edit("site", "timeout 7\npath /admin deny\n")
+	s.replace(accepted, "site", "timeout 8\npath /admin deny\n")
+	s.replace("edit 2", "site", "timeout 8\n")
 }
