@@ -61,6 +61,7 @@ func (r *rule) readResponse(action string, args []string) bool {
 			status = value
 		case option == "realm":
 			realm = value
+		case option == "content-type" && value == "text/plain": // the type of `respond`
 		case option == "content-type":
 			r.addHeader(state.HeaderSet, "Content-Type", value)
 		case option == "hdr" && strings.Contains(value, "%"):

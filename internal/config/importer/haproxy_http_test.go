@@ -51,7 +51,11 @@ func TestHTTPDirectivesAreKeptOrReported(t *testing.T) {
 		{"deny with an exception", "http-request allow if { src 10.0.0.0/8 }; http-request deny if { path_beg /admin/ }", []string{"route */admin/* web-restricted\n", "permit 10.0.0.0/8", "!warning"}},
 		{
 			"return", "http-request return status 200 content-type text/plain string ok if { path /up }",
-			[]string{"route *=/up web-200\n", "respond 200 ok\nheader response set Content-Type text/plain\n", "!warning"},
+			[]string{"route *=/up respond 200 ok\n", "!warning"},
+		},
+		{
+			"return with a type", "http-request return status 200 content-type text/html string ok if { path /up }",
+			[]string{"route *=/up web-200\n", "respond 200 ok\nheader response set Content-Type text/html\n", "!warning"},
 		},
 		{"answer before an access list", "http-request return if { path_beg /up/ }; http-request deny unless { src 10.0.0.0/8 }", []string{"route */up/* respond 200\n", "service web-2\nclient_acl web\n", "!warning"}},
 		{"return to all", "frontend f; bind :81; http-request return status 204", []string{"listen 81\nrespond 204\n", "!warning"}},
