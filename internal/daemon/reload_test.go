@@ -16,6 +16,7 @@ import (
 	"pen/internal/admin/metrics"
 	"pen/internal/admin/web"
 	"pen/internal/config"
+	"pen/internal/node/dns"
 	"pen/internal/node/logs"
 	"pen/proxy"
 	"pen/proxy/direct"
@@ -35,6 +36,7 @@ func started(t *testing.T, file string, args ...string) *daemon {
 	d := &daemon{
 		log: quiet, logOutput: logs.NewOutput(io.Discard, 0), hooks: noHooks, files: 1 << 20,
 		control: control.New(control.Options{}), metrics: metrics.New(metrics.Options{}),
+		discoverer: new(dns.Discoverer),
 	}
 	line, err := config.ParseArgs(append([]string{"-F", path}, args...))
 	if err != nil {
