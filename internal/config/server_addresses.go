@@ -60,10 +60,13 @@ func NewAddressRules(l *Local, v *state.View) *AddressRules {
 	return &AddressRules{checks{Plan: &Plan{View: v, Local: *l}, byPort: servicesByPort(v)}}
 }
 
-// Refusal returns why a server of s cannot be at an address, or nil. It refuses all that `apply` does, and
-// also this machine's addresses where pen listens on all of them.
+// Refusal returns why a server of s cannot be at an address, or nil. It refuses all that `apply` does, this
+// machine's addresses where pen listens on all of them, and what a blocking name server answers.
 func (r *AddressRules) Refusal(s *state.Service, at netip.AddrPort) error {
 	ip := at.Addr()
+	if ip.IsUnspecified() || ip.IsMulticast() || ip == state.Withdrawn {
+		return fmt.Errorf("%v is no address that a server can have", ip)
+	}
 	if Direct(s) && r.checks.directTo(s, ip) {
 		return fmt.Errorf("%v is the address that clients talk to", ip)
 	}

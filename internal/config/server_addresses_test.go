@@ -39,6 +39,7 @@ const clusterOfN1 = "cluster pen / peers 10.9.0.2 10.9.0.1 10.9.0.3 / vip 10.9.0
 func TestWhichAddressOfItsNameAServerGets(t *testing.T) {
 	for _, c := range []struct{ lines, answer, want string }{
 		{"listen 80 / server a www:80", "127.0.0.1", "127.0.0.1:80 is pen's own listener 80"},
+		{"listen 80 / server a www:81", "0.0.0.0", "0.0.0.0 is no address that a server can have"},
 		{"listen 80 / server a www:80", "10.8.0.1", "10.8.0.1:80 is pen's own listener 80"},
 		{"listen 80 / server a www:80", "10.8.0.1 10.0.0.7", "10.0.0.7"},
 		{"listen 80 / server a www:81", "10.8.0.1", "10.8.0.1"},

@@ -120,7 +120,7 @@ func answerOf(hosts []listedHost, node Node, v *state.View, s *state.Service, d 
 		case h.err != nil:
 			a.failed[hostOf(h.SRV)] = true
 			a.err = cmp.Or(a.err, h.err)
-		case leftOut != nil:
+		case leftOut != nil && len(usable) == 0:
 			a.err = cmp.Or(a.err, fmt.Errorf("lookup %s: %w", hostOf(h.SRV), leftOut))
 		}
 		for _, ip := range usable {
