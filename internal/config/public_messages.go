@@ -64,6 +64,7 @@ func secretsIn(line string) (all Secrets) {
 // Hide returns a message without the secrets. Messages quote words as they are, with escapes, in lower
 // case, or shortened.
 func (s Secrets) Hide(message string) string {
+	message = unknownVariable.ReplaceAllString(message, "${1}"+hidden)
 	lower := strings.ToLower(message)
 	for _, one := range s {
 		quoted := strconv.Quote(one.text)
@@ -76,6 +77,9 @@ func (s Secrets) Hide(message string) string {
 	}
 	return message
 }
+
+// unknownVariable matches the message about a header's value with a dollar sign, which quotes only a part of a word.
+var unknownVariable = regexp.MustCompile(`(unknown variable )\$\w*`)
 
 // secretHead is the number of bytes by which a secret is recognized.
 const secretHead = 24

@@ -96,6 +96,7 @@ func TestAMessageLosesTheSecretsOfItsLines(t *testing.T) {
 		`except "/` + long[:70] + `" is not below /a`:         `except "(hidden)" is not below /a`,
 		`unexpected argument "ok"`:                            `unexpected argument "(hidden)"`,
 		"service a: the port is open, and ok":                 "service a: the port is open, and ok",
+		"unknown variable $ecret: there are $client":          "unknown variable (hidden): there are $client",
 	} {
 		if got := secrets.Hide(message); got != want {
 			t.Errorf("got %q, want %q", got, want)
