@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -61,6 +62,7 @@ func TestANameThatLeadsToPenIsNoServer(t *testing.T) {
 	t.Parallel()
 	rig.NeedRoot(t)
 	d := place(t)
+	d.control = filepath.Join(d.dir, "ctl") // a TCP port would be in the other namespace
 	conf := rig.WriteFile(t, d.dir, "conf", "listen 8080\nserver loop www:8080\nserver other www:8081\n")
 	hosts := rig.WriteFile(t, d.dir, "hosts", "192.0.2.1 www\n")
 	const enter = `mount --bind "$0" /etc/hosts && ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"`

@@ -406,7 +406,7 @@ func (s *restrictedSite) front() string {
 // reset goes back to the site without a restriction, which has to serve the client.
 func (s *restrictedSite) reset() {
 	s.writeFile(restriction{})
-	command := "reload"
+	command := "reload anyway" // the restriction may have added TLS
 	if s.commands != "" {
 		command = "revert"
 	}

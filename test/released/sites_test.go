@@ -154,6 +154,7 @@ func (s siteSample) unpack(t *testing.T) (*place, siteRecord) {
 	p := newPlace(t, s.nodes, rig.Bin(t))
 	p.hasEdition = s.edition != ""
 	p.hasKeptTunnels = s.risen
+	p.lacksDefaults = s.from != "" && s.stored && !s.risen
 	return p, unpack[siteRecord](p, s.path())
 }
 
