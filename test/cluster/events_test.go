@@ -88,9 +88,12 @@ func TestAnyNodeReportsEvents(t *testing.T) {
 
 func (s *suite) awaitEvent(t *testing.T, n *lab.Node, want string) {
 	t.Helper()
-	poll.Until(t, rig.Patience, func() bool { return regexp.MustCompile(want).MatchString(s.ask(t, n, "events")) }, func() string {
-		return fmt.Sprintf("%s does not report %s\n%s", n.Name, want, s.ask(t, n, "events"))
-	})
+	var events string
+	var err error
+	poll.Until(t, rig.Patience, func() bool {
+		events, err = s.Ask(t.Context(), n, "events") // refused until a node that has started knows the settings
+		return regexp.MustCompile(want).MatchString(events)
+	}, func() string { return fmt.Sprintf("%s does not report %s\n%s%s", n.Name, want, events, errText(err)) })
 }
 
 func TestTheRecordIsTheSameOnAllNodes(t *testing.T) {

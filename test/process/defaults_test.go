@@ -24,7 +24,7 @@ func TestManualHasTheDefaults(t *testing.T) {
 	for _, row := range rows {
 		negatable, word, value := row[1] != "", row[2], row[3]
 		switch {
-		case word == "http_connect", word == "http_errors", word == "resolve":
+		case word == "http_connect", word == "resolve":
 			continue // their defaults depend on other settings, or on the state level, so a command stores a decision
 		case value == "unset" && !negatable:
 			continue
