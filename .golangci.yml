@@ -49,7 +49,7 @@ linters:
         backend:
           files: ["**/proxy/internal/backend/*.go"]
           list-mode: lax
-          allow: [pen/internal/base, pen/internal/health, pen/proxy/internal/acl, pen/proxy/internal/affinity, pen/proxy/internal/balance, pen/proxy/internal/localports, pen/proxy/internal/tally, pen/state, pen/test/poll, pen/test/tier]
+          allow: [pen/internal/base, pen/internal/health, pen/proxy/internal/acl, pen/proxy/internal/affinity, pen/proxy/internal/backend, pen/proxy/internal/balance, pen/proxy/internal/localports, pen/proxy/internal/tally, pen/state, pen/test/poll, pen/test/tier]
           deny:
             - {pkg: pen, desc: backend knows no engine and no protocol}
             - {pkg: net/http, desc: backend knows no protocol}

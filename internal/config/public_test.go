@@ -46,7 +46,7 @@ func TestPublic(t *testing.T) {
 		"header request Key S":          "header request Key (hidden)",
 		"header set Key S":              "header set (hidden)",
 		"header request set Key:S":      "header request set Key:(hidden)",
-		"path /a deny exept /S":         "path /a deny exept (hidden)",
+		"path /a deny excpt /S":         "path /a deny excpt (hidden)",
 		"path /a denny S":               "path /a (hidden)",
 		"path / deny if heder Key S":    "path / deny if (hidden)",
 		"health tpc S S":                "health tpc (hidden)",

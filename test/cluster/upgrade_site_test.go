@@ -15,9 +15,9 @@ import (
 // releasedSite describes a site that the last release has set up. The lab's clients reach its service
 // "site".
 type releasedSite struct {
-	nodes   int    // 1 stands alone
-	stored  bool   // it has stored_config
-	more    string // lines below those of "site"
+	nodes  int    // 1 stands alone
+	stored bool   // it has stored_config
+	more   string // lines below those of "site"
 }
 
 func (r releasedSite) String() string {

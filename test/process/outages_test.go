@@ -3,6 +3,7 @@
 package process
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"flag"
@@ -86,9 +87,9 @@ func (b *siteBench) isServed(c urlClient) bool {
 	client := http.Client{Timeout: rig.Patience, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		TLSClientConfig:   &tls.Config{RootCAs: b.roots, InsecureSkipVerify: c.trustsAny, CurvePreferences: []tls.CurveID{tls.X25519}},
-		Dial: func(network, addr string) (net.Conn, error) {
+		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			_, port, _ := net.SplitHostPort(addr)
-			return net.Dial(network, net.JoinHostPort(b.block.Host(1), port))
+			return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(b.block.Host(1), port))
 		},
 	}}
 	url := fmt.Sprintf("http://%s:%d%s", c.host, plainSitePort, c.path)

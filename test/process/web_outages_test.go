@@ -34,8 +34,12 @@ func (d *daemon) getMany(n, want int) {
 	}
 }
 
-// rowOf is an expression for a service's row in the overview, and colourOf for the colour of its state.
-func rowOf(service string) string { return fmt.Sprintf(`$("rows").kept?.get(%q)?.innerText`, service) }
+// rowOf is an expression for a service's row in the overview.
+func rowOf(service string) string {
+	return fmt.Sprintf(`$("rows").kept?.get(%q)?.innerText`, service)
+}
+
+// colourOf is an expression for the colour of a service's state.
 func colourOf(service string) string {
 	return fmt.Sprintf(`$("rows").kept?.get(%q)?.querySelector(".how span").className`, service)
 }
