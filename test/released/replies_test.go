@@ -249,7 +249,7 @@ func missing(released, ours string) (gone []string) {
 
 // split returns the words of a line. Labels of a metric are words, too.
 func split(line string) []string {
-	return strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t{},", r) })
+	return strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t{},;", r) })
 }
 
 // within reports whether all words stand in a line, in their order.
