@@ -66,7 +66,7 @@ func TestNginx(t *testing.T) {
 	}{
 		{at(plain), "http /well", ""},
 		{at(plain), `http /well 200 body all\x20is\x20well`, ""},
-		{at(plain), `http /well body broken`, `HTTP 200, and no "broken" in its body`},
+		{at(plain), `http /well body broken`, `HTTP 200, and its body lacks the expected text`},
 		{at(plain), "http /away", ""},
 		{at(plain), "http /away 200", "HTTP 302 instead of 200"},
 		{at(plain), "http /ill", "HTTP 503 instead of 200-399"},

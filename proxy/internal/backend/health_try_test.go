@@ -114,6 +114,7 @@ func TestARoundTriesServersUntilOnePasses(t *testing.T) {
 					got = err.Error()
 				}
 				time.Sleep(time.Minute) // tries that have begun go on
+				synctest.Wait()
 				if unable := errors.Is(err, health.ErrUnable); got != c.want || unable != c.unable {
 					t.Errorf("got %q, unable: %t; want %q, %t", got, unable, c.want, c.unable)
 				}
