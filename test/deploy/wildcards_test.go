@@ -51,7 +51,7 @@ printf 'server %s\nupdate %%s %%s 1 TXT "%%s"\nsend\n' $verb "$2" "$3" | nsupdat
 	admin := o.others(holder)[0]
 	apply := func(text string) {
 		rig.WriteFile(t, admin.at("etc"), "site.conf", strings.Join(ca.Lines(), "\n")+"\n"+examples[3]+text)
-		admin.inside("penctl apply /etc/pen/site.conf")
+		admin.inside("penctl apply /etc/pen/site.conf anyway") // it replaces the site on port 80
 	}
 	awaitCleanup := func() {
 		t.Helper()
