@@ -100,7 +100,7 @@ func (l *loop) receiveFromServer(s *serverConn, frames []byte) {
 // connection if the server sends more than the flow-control windows could allow.
 func (l *loop) exchangeFrames(s *serverConn) {
 	s.sendFrames()
-	for left := 4 * turnBudget; !s.broken; {
+	for left := 2 << 20; !s.broken; {
 		n, err := s.read(l.buf, true)
 		if err == syscall.EAGAIN {
 			break
