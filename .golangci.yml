@@ -49,7 +49,7 @@ linters:
         backend:
           files: ["**/proxy/internal/backend/*.go"]
           list-mode: lax
-          allow: [pen/internal/base, pen/internal/health, pen/proxy/internal/acl, pen/proxy/internal/affinity, pen/proxy/internal/backend, pen/proxy/internal/balance, pen/proxy/internal/localports, pen/proxy/internal/tally, pen/state, pen/test/poll, pen/test/tier]
+          allow: [pen/internal/base, pen/internal/health, pen/proxy/internal/acl, pen/proxy/internal/affinity, pen/proxy/internal/backend, pen/proxy/internal/balance, pen/proxy/internal/localports, pen/proxy/internal/tally, pen/state, pen/test/lib/poll, pen/test/lib/tier]
           deny:
             - {pkg: pen, desc: backend knows no engine and no protocol}
             - {pkg: net/http, desc: backend knows no protocol}
@@ -90,6 +90,9 @@ linters:
         admin:
           files: ["**/internal/admin/**", "!$test"]
           deny: [{pkg: pen/internal/daemon, desc: imports point down}]
+        product:
+          files: ["!**/test/**", "!**/bench/**", "!$test"]
+          deny: [{pkg: pen/test, desc: the product does not import the libraries of the tests}]
         agreement:
           files: ["!**/cluster/*.go", "!**/cluster/internal/**/*.go"]
           deny: [{pkg: github.com/hashicorp, desc: raft and gossip live in cluster only}]

@@ -45,15 +45,15 @@ archives: ## archives for Linux, FreeBSD, macOS and Windows, and the list of the
 	VERSION='$(VERSION)' deploy/archives.sh
 
 demo: build ## three nodes, one apply and a takeover; KEEP=1 leaves them and the status page running until Ctrl-C
-	go build -buildvcs=false -o bin/demo ./test/demo
+	go build -buildvcs=false -o bin/demo ./test/tools/demo
 	bin/demo $(if $(filter-out 0,$(KEEP)),-keep)
 
 .PHONY: picture
 picture: build ## takes docs/web.png again: the status page after a takeover, in ten minutes (root, chromium)
-	go run ./test/picture -o docs/web.png
+	go run ./test/tools/picture -o docs/web.png
 
 try: build ## one node at work: three servers, six clients, one failure
-	go run ./test/try
+	go run ./test/tools/try
 
 test: ## the first tier: needs only Go, runs as any user, installs nothing
 	@echo 'Compiling and running the unit tests. Results appear by package; the first run takes a few minutes.' >&2
@@ -73,7 +73,7 @@ GATE = $(filter root,$(PEN_TIER))
 REAL_TIME = ^pen/(bench/failover|cluster|vip|proxy/direct|internal/daemon|internal/health)
 SIMULATED = $(call dirs_with,racedetector.,':!test')
 HEAVY = $(call dirs_with,tier.Heavy,':!test')
-HEAVY_TESTS = "$$(CGO_ENABLED=0 go run ./test/runner using tier.Heavy $(HEAVY))"
+HEAVY_TESTS = "$$(CGO_ENABLED=0 go run ./test/tools/runner using tier.Heavy $(HEAVY))"
 # The gate spares these the race detector, under which they are slow and have little to show.
 NO_RACE = ^pen/test/$(if $(GATE),|^pen/(bench$$|docs|internal/config))
 RACE = .ci/with-programs .ci/rerun-listed -race $(if $(GATE),-short -skip $(HEAVY_TESTS))
@@ -91,7 +91,7 @@ precompile: ## the same for the other stages
 
 simulations: ## whole clusters in virtual time; outside the gate also what skips under the race detector, in full
 	PACKAGES=./test/simulation .ci/rerun-listed $(SIMULATION_FLAGS) $(QUICK_FLAGS)
-	$(if $(GATE),,tests=$$(go run ./test/runner using racedetector $(SIMULATED)) && PACKAGES="$(SIMULATED)" .ci/rerun-listed -parallel 8 -run "$$tests")
+	$(if $(GATE),,tests=$$(go run ./test/tools/runner using racedetector $(SIMULATED)) && PACKAGES="$(SIMULATED)" .ci/rerun-listed -parallel 8 -run "$$tests")
 
 heavy: ## the short tests that make test leaves out for their cost, compiled as it compiles them
 	PACKAGES="$(HEAVY)" .ci/rerun-listed -short $(QUICK_FLAGS) -p 1 -parallel 8 -run $(HEAVY_TESTS)
@@ -185,11 +185,11 @@ neighbours: peers ## beside real firewalls, network managers and other programs,
 .PHONY: properties e2e guest release
 properties: ## the property tests, with twenty times as many new cases as usual
 	dirs=$(call dirs_with,pgregory.net/rapid) && \
-	tests=$$(go run ./test/runner using rapid $$dirs) && RAPID_CHECKS=2000 go test -vet=off -count=1 -timeout 1h -v -run "$$tests" $$dirs
+	tests=$$(go run ./test/tools/runner using rapid $$dirs) && RAPID_CHECKS=2000 go test -vet=off -count=1 -timeout 1h -v -run "$$tests" $$dirs
 
 ROUNDS ?= 20
 e2e: peers ## the tests of clusters that have a long form, in that form, with each fault ROUNDS times (root)
-	tests=$$(go run ./test/runner using long ./test/cluster) && PEN_E2E=long go test -vet=off -count=1 -timeout 2h -v -run "$$tests" ./test/cluster -rounds $(ROUNDS)
+	tests=$$(go run ./test/tools/runner using long ./test/cluster) && PEN_E2E=long go test -vet=off -count=1 -timeout 2h -v -run "$$tests" ./test/cluster -rounds $(ROUNDS)
 
 GUEST ?= /opt/pen-guest
 guest: peers $(if $(DEB),,packages) ## the deb, or the file DEB, on a Debian machine in qemu, whose image is kept in GUEST (root)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"pen/bench/internal/load"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // The test's own process stands for the proxy, and an ordinary directory for its cgroup.

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"pen/bench/internal/report"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 func TestMain(m *testing.M) {

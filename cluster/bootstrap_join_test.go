@@ -10,8 +10,8 @@ import (
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport/memnet"
-	"pen/test/racedetector"
-	"pen/test/tier"
+	"pen/test/lib/racedetector"
+	"pen/test/lib/tier"
 )
 
 func TestWaitsFor(t *testing.T) {

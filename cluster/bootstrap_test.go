@@ -25,8 +25,8 @@ import (
 	"pen/internal/base/durable"
 	"pen/state"
 	"pen/state/standalone"
-	"pen/test/racedetector"
-	"pen/test/tier"
+	"pen/test/lib/racedetector"
+	"pen/test/lib/tier"
 )
 
 func TestNextStep(t *testing.T) {

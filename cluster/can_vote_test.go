@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"pen/state"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // withSickDisks runs a test in virtual time, on a settled cluster whose disks it can make ill.

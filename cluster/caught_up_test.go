@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pen/state"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // A restarted follower gets the leader's report before raft has told it what is committed, and the

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // TestFollowersLearnOfCommitsAtOnce: a follower hears at once that its change was committed. Raft

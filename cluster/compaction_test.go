@@ -11,8 +11,8 @@ import (
 
 	"pen/cluster/internal/storage"
 	"pen/state"
-	"pen/test/racedetector"
-	"pen/test/tier"
+	"pen/test/lib/racedetector"
+	"pen/test/lib/tier"
 )
 
 func TestEveryNodeCompactsBySize(t *testing.T) {

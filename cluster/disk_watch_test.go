@@ -11,7 +11,7 @@ import (
 
 	"pen/cluster/internal/storage"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // sickDisk is a disk that a test makes ill.

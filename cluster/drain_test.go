@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"pen/state"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 func TestFormerMembersMakeRoomForADrain(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/lan"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // A firewall can refuse the connects of the nodes behind it, and break the streams that they have dialled.

@@ -7,7 +7,7 @@ import (
 
 	"pen/internal/base/wait"
 	"pen/state"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // The leader of a later term may die before any entry of that term has arrived.

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 func TestTakeoverOutlivesRestartsUntilThereIsALeader(t *testing.T) {

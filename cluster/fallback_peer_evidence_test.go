@@ -9,7 +9,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/lan"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // leaderSigns is the part of PeerEvidence that keeps a node away from the address.

@@ -15,7 +15,7 @@ import (
 	"pen/cluster/internal/transport/lan"
 	"pen/internal/base/durable"
 	"pen/state"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 var lastClients = visitOf(1)

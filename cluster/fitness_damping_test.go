@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 func TestAFlappingNodeRestsBeforeItPreempts(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"pen/cluster/internal/storage"
 	"pen/internal/base/durable"
 	"pen/state"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // forcedCommand is a change as it is kept.

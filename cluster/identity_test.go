@@ -14,7 +14,7 @@ import (
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/memnet"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // TestWipedVoter: of three nodes one was away when two changes were committed. The

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/election"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // TestTakenIsAMove: who takes the address without a quorum counts that, once, and

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // A leader that served before that would send known clients to other servers.

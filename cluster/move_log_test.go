@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/election"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // takeAddresses lets the node that has the lease hold the addresses, and returns it.

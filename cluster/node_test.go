@@ -23,9 +23,9 @@ import (
 	"pen/cluster/internal/transport/memnet"
 	"pen/state"
 	"pen/state/standalone"
-	"pen/test/poll"
-	"pen/test/racedetector"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/racedetector"
+	"pen/test/lib/tier"
 )
 
 // testCluster is nodes with real disks. In a bubble their network is in memory, else they

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/election"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // awaitLastMove waits until every living node shows a last move to that one, for that

@@ -10,7 +10,7 @@ import (
 
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport/lan"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // A leader that is cut off while it removes the third voter has only two in its log, and the other

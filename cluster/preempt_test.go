@@ -6,7 +6,7 @@ import (
 
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // TestPreemptConditions follows what a leader hears of a preferred node for

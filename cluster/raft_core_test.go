@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // After its shutdown, raft still queues about every second barrier. The bubble fails if a goroutine

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 func TestRecordStreamsReachAllButWitnesses(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // editMeta changes what a node that does not run has on its disk.

@@ -11,7 +11,7 @@ import (
 
 	"pen/cluster/internal/transport"
 	"pen/state"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 func visitOf(i int) state.Command {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/transport"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 func TestTheGuardsReleaseSparesTheWaitForTheLease(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"pen/cluster/internal/transport"
 	"pen/internal/base/wait"
 	"pen/state"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // addAcknowledger connects p to a peer that acknowledges one message after a delay. With a negative

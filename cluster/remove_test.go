@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/transport"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // openStreams knows the streams on which a node has replicated its log, and that it has not closed.

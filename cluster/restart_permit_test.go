@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // One node restarts at a time, and only while the others are ready, whoever leads by then.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/transport/lan"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // withPair runs a test in virtual time, on a settled cluster of two nodes.

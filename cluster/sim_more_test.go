@@ -11,7 +11,7 @@ import (
 	"pen/cluster/internal/election"
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport/memnet"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // wipe takes the disk of a node away, which does not run. It is another node then.

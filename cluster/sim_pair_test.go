@@ -15,7 +15,7 @@ import (
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/memnet"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // gatewayPlace is the router's in the network of a simulated pair.

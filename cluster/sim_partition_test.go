@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // When a partition heals, raft's timers have made candidates of some nodes while others poll, and

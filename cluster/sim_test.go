@@ -20,8 +20,8 @@ import (
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
 	"pen/cluster/internal/transport/memnet"
-	"pen/test/racedetector"
-	"pen/test/tier"
+	"pen/test/lib/racedetector"
+	"pen/test/lib/tier"
 )
 
 const ms = time.Millisecond

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/election"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // simTimeout is the heartbeat timeout of a node: now, the longest of its process, and what its disk

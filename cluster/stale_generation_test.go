@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/storage"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // TestWipedOnceBeforeRecovery wipes two of three nodes and starts them before the

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/transport"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // TestStatusDocument: what programs read has one style, whatever is added to it.

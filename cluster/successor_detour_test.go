@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/transport/lan"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 func TestLeadershipReachesAHolderThatTheLeaderDoesNot(t *testing.T) {

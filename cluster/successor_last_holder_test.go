@@ -7,7 +7,7 @@ import (
 
 	"pen/cluster/internal/succession"
 	"pen/cluster/internal/transport"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 func TestALastHolderThatCannotConnectIsAwaitedOnlyBriefly(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // An impaired node gets the addresses only from a leader that can hold none.

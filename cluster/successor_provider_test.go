@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // formThree starts three nodes, and returns the leader first.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/transport/lan"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // A suspended node must keep its connections until another node has served, and no longer.

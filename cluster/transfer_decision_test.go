@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"testing"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // A leader that becomes ready just after the last check must not take the addresses only to lose them.

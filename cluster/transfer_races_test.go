@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // TestTransferAtAChange: who asks for a transfer while the leader changes need not

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // Without a new election the old leader's heartbeats would keep every node from a lease.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/transport/lan"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // TestGiveAway: a holder names who can do more. All show why, and know that the next such

@@ -6,7 +6,7 @@ import (
 
 	"pen/cluster/internal/storage"
 	"pen/cluster/internal/transport"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // TestTwoRecoveries recovers two nodes that do not hear each other. They have the

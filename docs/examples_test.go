@@ -247,7 +247,7 @@ func anchor(heading string) string {
 }
 
 // TestHeadlinesAreMeasured: the README promises what the benchmarks have. Only its quotation of the
-// demo is exempt, which test/demo compares with a run.
+// demo is exempt, which test/tools/demo compares with a run.
 func TestHeadlinesAreMeasured(t *testing.T) {
 	measured, found := read(t, "benchmarks.md"), 0
 	readme := regexp.MustCompile("```text\nsite.conf is in force [^`]*```").ReplaceAllString(read(t, "../README.md"), "")

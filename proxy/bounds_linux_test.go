@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/state"
-	"pen/test/poll"
+	"pen/test/lib/poll"
 )
 
 var quiet = slog.New(slog.DiscardHandler)

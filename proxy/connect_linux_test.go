@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // What a client has sent before there is a server goes to the server that

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 const brief = 100 * time.Millisecond // instead of backend.Service.Silence

@@ -16,7 +16,7 @@ import (
 
 	"pen/proxy/internal/backend"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // The ports of portsRig. Both servers have firstPort and openPort, and only the second has halfPort.

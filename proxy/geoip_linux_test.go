@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pen/state"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // TestAFileOfCountriesThatIsNoGood: at the start pen serves without one, later

@@ -18,8 +18,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pen/state"
-	"pen/test/rig"
-	"pen/test/servers"
+	"pen/test/lib/rig"
+	"pen/test/lib/servers"
 )
 
 // TestDefaultProbesLeaveMariaDBAlone: it blocks an address after 100 connections that end before a

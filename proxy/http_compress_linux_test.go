@@ -13,7 +13,7 @@ import (
 
 	"pen/proxy/internal/deflate"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // numberedPage returns about a megabyte of text that no other number has.

@@ -12,7 +12,7 @@ import (
 
 	"pen/proxy/internal/http1"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // logWith turns http_log on. The result returns what describe says of the next record.

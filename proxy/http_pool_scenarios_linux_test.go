@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // poolScenarios are about what may go wrong when a server connection carries many requests.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // A PUT is on a connection from the pool, of which the server's machine hears nothing.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // httpScenario is something that a client must see in the same way over every protocol.

@@ -14,7 +14,7 @@ import (
 
 	"pen/proxy/internal/tally"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // requestLines collects what http_log would write, in short.

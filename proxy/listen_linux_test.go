@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // netDialer dials where a failure is no failure of the test.

@@ -12,7 +12,7 @@ import (
 	"pen/proxy/internal/certs/certtest"
 	"pen/proxy/internal/clienthello"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 const vaultName = "vault.a.test"

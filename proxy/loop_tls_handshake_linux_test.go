@@ -20,7 +20,7 @@ import (
 	"pen/proxy/internal/certs/certtest"
 	"pen/proxy/internal/sock"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // impatient shortens the time for a client's handshake. Call it before the start.

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"testing"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // onlyNotices is a connection whose own end is an error, so that TLS over it ends well only by its

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/proxy/internal/sock"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // busy keeps the only loop from its work until the function that it returns is called.

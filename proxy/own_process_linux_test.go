@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/ownprocess"
-	"pen/test/tier"
+	"pen/test/lib/ownprocess"
+	"pen/test/lib/tier"
 )
 
 func TestMain(m *testing.M) { os.Exit(ownprocess.Main(m)) }

@@ -9,7 +9,7 @@ import (
 
 	"pen/proxy/internal/certs/certtest"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // routeOptionScenarios are the httpScenarios of nocase, and of strip with a new prefix.

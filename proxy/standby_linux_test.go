@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/proxy/internal/sock"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // unanswered fails the test if a connect gets any answer: a handshake or a refusal.

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // onVirtual makes the address of a test proxy's listener a virtual one.

@@ -23,7 +23,7 @@ import (
 
 	"pen/proxy/internal/sock"
 	"pen/state"
-	"pen/test/poll"
+	"pen/test/lib/poll"
 )
 
 // testProxy is a proxy that runs on loopback over a real state machine. When its

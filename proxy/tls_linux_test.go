@@ -19,7 +19,7 @@ import (
 
 	"pen/proxy/internal/certs/certtest"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // safe is a proxy that uses TLS, with an authority that its clients trust.

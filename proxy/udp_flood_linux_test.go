@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // forgery is how many datagrams a forger sends with one call.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // serverOf ties a client to its server, so that a reader who mixes two records

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/internal/base/inet"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // A drainOrder makes a node call a method of the drain.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/signals"
+	"pen/test/lib/signals"
 )
 
 // shutDownGuard starts a guard, calls prepare with its pid, ends the supervisor, and returns how the

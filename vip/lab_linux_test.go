@@ -26,8 +26,8 @@ import (
 	"time"
 
 	"pen/internal/host/neigh"
-	"pen/test/poll"
-	"pen/test/signals"
+	"pen/test/lib/poll"
+	"pen/test/lib/signals"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/packet"
@@ -35,7 +35,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // The tests of the kernel have a network segment of their own: a bridge in a

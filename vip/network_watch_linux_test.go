@@ -16,7 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"pen/internal/host/neigh"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // watchOn runs a NetworkWatch for addresses on the host's eth0 until the test ends.

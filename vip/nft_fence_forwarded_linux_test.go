@@ -12,8 +12,8 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"pen/test/signals"
-	"pen/test/tier"
+	"pen/test/lib/signals"
+	"pen/test/lib/tier"
 )
 
 // within runs f in a network namespace.

@@ -12,7 +12,7 @@ import (
 	"github.com/google/nftables"
 
 	"pen/internal/base/wait"
-	"pen/test/signals"
+	"pen/test/lib/signals"
 )
 
 // inside runs f in the host's namespace, where it plays another process of that machine.

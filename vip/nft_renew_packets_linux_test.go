@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/nftables"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // packetFence is an open fence with steps of 4 s, whose elements have a timeout of 90 s.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"pen/internal/host/neigh"
-	"pen/test/signals"
+	"pen/test/lib/signals"
 
 	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"

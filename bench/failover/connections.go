@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
-	"pen/test/lab"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/streams"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
-	"pen/test/lab"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/streams"
 )
 
 // scenario is one case of -connections: something that befalls a holder with open connections.

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"pen/internal/base/wait"
-	"pen/test/lab"
-	"pen/test/rig"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
+	"pen/test/lib/streams"
 )
 
 // backVIP is the virtual address towards the servers, which `survive` needs.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // tiny is a scenario with a few connections of each sort.

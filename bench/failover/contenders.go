@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // contender is a way to keep an address alive.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 func TestOnlyTheTunedKeepalivedHasIntervalsOfItsOwn(t *testing.T) {

@@ -5,7 +5,7 @@ package main
 import (
 	"syscall"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // fault is what befalls the holder of the virtual address.

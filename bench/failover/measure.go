@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // results are the takeovers of a run.

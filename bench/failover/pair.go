@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // A pairCase is one row of -pair: a fault of one of two nodes. The lab's third node is their

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 func TestMain(m *testing.M) {

@@ -18,9 +18,9 @@ import (
 
 	"pen/internal/admin/control"
 	"pen/internal/base/notice"
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // The original's programs, looked up before testscript puts ours before them.

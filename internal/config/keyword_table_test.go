@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 func TestRowsAreWhole(t *testing.T) {

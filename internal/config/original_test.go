@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"pen/state"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // original is a running pen as Debian ships it.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // shell runs a script in a shell and returns what it prints. The file of the

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 func TestSaveKeepsLinksAndRefusesWhatIsNoFile(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"pen/internal/admin/control"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 const (

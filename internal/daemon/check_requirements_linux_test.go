@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // checkedHere is the report on a file, without what needs a name server.

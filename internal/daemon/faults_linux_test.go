@@ -9,8 +9,8 @@ import (
 	"pen/internal/config"
 	"pen/internal/node/revision"
 	"pen/state"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 const (

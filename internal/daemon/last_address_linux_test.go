@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // goneName never resolves, and is so malformed that no name server is asked.

@@ -9,7 +9,7 @@ import (
 
 	"pen/cluster/clustertest"
 	"pen/internal/admin/control"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 func TestLocalKeywordsAreReloadedWithoutAQuorum(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"pen/cluster/clustertest"
 	"pen/state"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // Whatever level its file needs, a new cluster has no upgrade to undo. And its files are all the

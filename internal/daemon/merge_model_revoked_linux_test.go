@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // The model of revocations: while the service exists, it refuses exactly the clients in the newest lists

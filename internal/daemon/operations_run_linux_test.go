@@ -10,8 +10,8 @@ import (
 	"pen/cluster"
 	"pen/internal/admin/control"
 	"pen/internal/config"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // This file runs the tables of operations_linux_test.go.

@@ -26,9 +26,9 @@ import (
 	"pen/internal/node/holder"
 	"pen/internal/node/logs"
 	"pen/state"
-	"pen/test/poll"
-	"pen/test/racedetector"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/racedetector"
+	"pen/test/lib/rig"
 	"pen/vip"
 )
 

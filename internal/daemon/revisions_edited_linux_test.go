@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // withThreeVersions applies version 0 of a file with these lines, and replaces it with 1 and then 2.

@@ -20,8 +20,8 @@ import (
 	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/state"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // aboutRevisions are the operations that TestRevisionsByClusterState tries: they need the Unix socket.

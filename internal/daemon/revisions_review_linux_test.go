@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // restartWithoutVIP restarts the cluster without its virtual address.

@@ -12,9 +12,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sync/errgroup"
 
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/servers"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/servers"
 )
 
 // The suite "health checks by real server": Debian's servers, with passwords and TLS on. Each row

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/servers"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/servers"
 )
 
 // Each check is tried with the real server: well, and ill in the ways in which it says so.

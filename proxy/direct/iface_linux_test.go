@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // An interface may vanish between the moment it is looked up and the moment its socket is bound.

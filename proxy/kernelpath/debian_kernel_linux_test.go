@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // debianKernel is where .ci/peers unpacks Debian's kernel package.

@@ -21,8 +21,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/poll"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/tier"
 )
 
 // longWait bounds every wait. It is never reached in a test that passes.

@@ -12,7 +12,7 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/btf"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 func TestObjectMatchesItsSource(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pen/internal/base/durable"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 var errCrash = errors.New("crashed")

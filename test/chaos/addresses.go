@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // Reloads add and remove virtual addresses beside those that the observers watch. An address that

@@ -6,7 +6,7 @@ import (
 	"context"
 	"os"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // build makes the programs that are played with, whose clocks the lab can set. The

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"pen/test/chaos/topology"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/streams"
 )
 
 // Long connections are open throughout the run, and every byte on them is compared.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/streams"
 )
 
 func TestJudgeOfAConnection(t *testing.T) {

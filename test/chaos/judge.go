@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // What must never be, in numbers.

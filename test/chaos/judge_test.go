@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 func row(from, to int, nodes ...string) lab.Answer {

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/names"
+	"pen/test/lib/lab"
+	"pen/test/lib/names"
 )
 
 // kind is a sort of fault.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/test/names"
+	"pen/test/lib/names"
 )
 
 // The last server is given by its name, which is lost while nodes start.

@@ -5,7 +5,7 @@ package main
 import (
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 func (p *play) unplug(_ strike, n int) (func() error, error) {

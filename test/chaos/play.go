@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"pen/internal/admin/control"
-	"pen/test/lab"
-	"pen/test/names"
+	"pen/test/lib/lab"
+	"pen/test/lib/names"
 )
 
 // clients is how many look on. One comes every 5 ms.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/streams"
 )
 
 // A node does not reach the servers, and the others do.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
 )
 
 // What must never be is done here by hand, and behind the back of those who count

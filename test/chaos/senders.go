@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // A node may send from the address while it has the lease, or a grant of the holder. Neither can be

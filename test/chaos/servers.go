@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // Servers accept and do not answer, and the clients of the others must not notice.

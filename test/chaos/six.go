@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // six looks on at the address of IPv6, which is beside that of IPv4 and at the same

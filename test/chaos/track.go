@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // Each node tracks a program that the harness plays, so the harness knows when a check can not pass.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 func TestHeldWhileIll(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // wellTime is how long a cluster may take to be well after everything was healed.

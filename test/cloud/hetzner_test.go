@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // hetzner mocks a project with one Floating IP, on the second page of the list.

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
 )
 
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 func TestChallengesOfAnyNodeAreAnswered(t *testing.T) {

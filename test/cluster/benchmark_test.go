@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // BenchmarkHealing measures how long nobody answers for the address after the only two nodes

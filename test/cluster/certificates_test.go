@@ -20,9 +20,9 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 const shopName = "shop.example.com"

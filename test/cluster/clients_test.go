@@ -12,10 +12,10 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/names"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/names"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // Ports of the services here, on the virtual address.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/rig"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
+	"pen/test/lib/streams"
 )
 
 // An operator takes the holder out: each node shows its connections, and the commands reach them.

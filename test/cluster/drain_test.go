@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/streams"
 )
 
 // drainPort is the port of the service that streaming starts.

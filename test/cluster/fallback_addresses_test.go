@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
 )
 
 // yieldsToProbes is what a holder logs when it concludes that its replies are lost.

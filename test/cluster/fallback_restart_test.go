@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 func TestSurvivorRestartsQuicklyWithItsClients(t *testing.T) {

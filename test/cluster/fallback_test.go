@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // What two nodes may take to find out that the other one is gone: 0.7 s as a rule, and

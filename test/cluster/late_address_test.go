@@ -5,8 +5,8 @@ package cluster
 import (
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 func TestClusterStartsWithoutAListenAddress(t *testing.T) {

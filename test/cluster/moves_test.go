@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"pen/internal/admin/facts"
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // After a fault of a pair's holder and its repair, both nodes report the one move that has happened.

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
 )
 
 // nodePorts gives a service Kubernetes' 2,768 ports, the first of which is the lab's.

@@ -14,9 +14,9 @@ import (
 
 	"pen/internal/admin/facts"
 	"pen/internal/admin/history"
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // dropsPort80 returns a command that drops the service's port in a chain at that hook.

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"pen/internal/config"
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // The guide's example and its commands, with easy-rsa and curl.

@@ -18,9 +18,9 @@ import (
 
 	"golang.org/x/net/websocket"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"pen/deploy/routing"
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // trackLinesOf returns the tracking lines of a section of the manual, adapted to the lab's paths.

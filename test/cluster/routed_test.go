@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"pen/deploy/routing"
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/signals"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/signals"
 )
 
 // routedAddrs are served in every routed lab.

@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 func TestProgramsRunAsOtherUsers(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // ownDisks gives every node a file system of its own, and starts them.

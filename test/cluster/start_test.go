@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"pen/cluster"
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // All nodes are restarted one after the other, the holder among them, while clients

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/rig"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
+	"pen/test/lib/streams"
 )
 
 // Each node says how many connections would survive, and stops saying so when no standby is left.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // The nodes admit new flows only in the expected direction, and none that they have not seen begin.

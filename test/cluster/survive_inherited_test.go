@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/streams"
 )
 
 // The nodes have a stateful firewall, whose entries would stay for five days.

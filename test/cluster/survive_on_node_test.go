@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/rig"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
+	"pen/test/lib/streams"
 )
 
 // The server has an address that `peers` does not name. The addresses move to its node, and on.

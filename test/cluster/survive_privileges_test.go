@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/rig"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
+	"pen/test/lib/streams"
 )
 
 // startThrough makes a shell script start pen on a node from now on. In it, $pen is the program, and

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // The server tells each client the address and port from which its datagram came.

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/streams"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/streams"
 )
 
 // pauseSwitch lets nothing pass until the holder is suspended, and fails unless it holds again then.

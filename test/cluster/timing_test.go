@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // TestTimingWithoutARestart: node after node gets another timing, the holder first, then last. The

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // askDatagram sends from a socket until an answer comes, and returns it.

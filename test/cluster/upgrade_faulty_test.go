@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // A line with refusedPath is accepted by the last release, and refused in new text.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // releasedSite describes a site that the last release has set up. The lab's clients reach its service

@@ -16,10 +16,10 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // exchange ends pen on a node in good order, and starts another build of it.

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // TestAnsible runs the playbook for three nodes of a lab, then for two of them, which changes

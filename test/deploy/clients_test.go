@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // TestGuideToClientsBehindACDN applies the examples of client_from and request_rate. nginx is the CDN,

@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // cage is what a service manager or a container engine makes of a process before

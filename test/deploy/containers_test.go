@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // engine is podman with all that it keeps in the lab's directory.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // startFail2ban follows the guide on one machine, with the distribution's own files beside ours.

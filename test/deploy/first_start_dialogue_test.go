@@ -14,8 +14,8 @@ import (
 
 	"pen/internal/admin/control"
 	"pen/internal/host/program"
-	"pen/test/poll"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/tier"
 )
 
 // TestDialogue answers `pen --init` on a terminal, accepts stored_config, and types the commands that

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // TestFirstStart makes a cluster as somebody does who has only installed pen: one command on the

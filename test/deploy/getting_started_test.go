@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // TestGettingStartedUnderLoad types the changes of that page while one node is off. That node then

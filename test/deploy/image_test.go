@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 func TestProgramsNeedNothing(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // TestInstallFromAClone does what the page about the installation says, as somebody who has

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // TestInstalledPagesLinkToInstalledFiles looks at the tree that the packages are made of.

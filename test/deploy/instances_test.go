@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"pen/test/lab"
-	"pen/test/poll"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
 )
 
 func TestInstanceUnitIsAsStrictAsTheService(t *testing.T) {

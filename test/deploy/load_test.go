@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
+	"pen/test/lib/poll"
 )
 
 const loadClients = 6

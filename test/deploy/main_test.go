@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // TestMain is also the programs that the tests need on the nodes.

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
 )
 
 // manual is the pages that tell what to type on the machines of a cluster. TestDailyOperations

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // guideBlock returns the first block of that language below a heading.

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
 )
 
 // An ftpUser has its own address, and a file that says whose it is and on which server.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/servers"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/servers"
 )
 
 const galeraLibrary = "/usr/lib/galera/libgalera_smm.so"

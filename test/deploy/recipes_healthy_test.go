@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"pen/internal/admin/facts"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // A healthy site shows no problem. newRecipeSite fails a test that never checks that.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // radiusConfig admits ann, and names the server in each reply.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // selfSigned writes NAME.crt, and NAME.pem with the key, into the lab's directory.

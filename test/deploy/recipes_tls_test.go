@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // staffCommands make a CA, its clients ann and eve, a list that revokes eve, and a wildcard certificate.

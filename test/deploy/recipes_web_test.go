@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // withCertificate puts www.pem beside site.conf, and returns a curl that trusts it and finds every name

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/signals"
+	"pen/test/lib/signals"
 )
 
 // The worst that a service manager can do: it kills the holder and its guard at

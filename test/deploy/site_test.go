@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // patience is for what takes milliseconds on a machine with nothing else to do.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/test/poll"
+	"pen/test/lib/poll"
 )
 
 const arrivalInterval = 10 * time.Millisecond

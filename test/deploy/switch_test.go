@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // TestSwitchingOverAndBack types the commands of migration.md, from keepalived and haproxy to pen

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // files is where the things under test are.

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // TestWildcards runs that section of http.md with BIND, and with a CA that cannot reach the site.

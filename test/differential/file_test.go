@@ -5,7 +5,7 @@ package differential
 import (
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // A file that the original wrote is a file for ours, and means the same.

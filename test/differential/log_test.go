@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // send sends bytes on a connection that is held, in one piece, and waits for an

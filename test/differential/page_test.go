@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // page shows a status page as text, one row or sentence a line. How a page is

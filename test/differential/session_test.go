@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // session is one side's run of a script.

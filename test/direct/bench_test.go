@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/net/ipv4"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // BenchmarkDatagramsSentOn floods pen with datagrams of 64 bytes and reports what it has sent

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // node is a running pen.

@@ -19,8 +19,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // The addresses. Clients are aliases of one machine.

@@ -20,9 +20,9 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // A reply is what a server does with each connection.

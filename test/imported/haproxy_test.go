@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // fixedSeeds run with the other tests. README.md says what the first six find in old releases.

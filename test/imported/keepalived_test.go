@@ -14,9 +14,9 @@ import (
 	"sync"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // A scenario is played twice, with the same expectations: by keepalived and haproxy on two nodes,

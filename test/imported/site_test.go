@@ -22,8 +22,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // A site is haproxy with a file and pen with its import, in front of the same servers.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // twoFrontends ends TLS for some names, and asks for a client certificate for one of these.

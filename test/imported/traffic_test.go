@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
+	"pen/test/lib/poll"
 )
 
 // An aspect is one thing that a client or a server can observe.

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // debianKernel is where .ci/peers unpacks Debian's kernel package.

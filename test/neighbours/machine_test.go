@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // privateFiles keeps what the programs write from the real machine, and hides its daemons from them.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // TestMain is also the server and the clients on the machines of the tests.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // walk does what a chapter of the manual says, one block after the other, and notes how long each

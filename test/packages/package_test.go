@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // made are packages of two versions, in the folders old and new, built once. PEN_PACKAGES names

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 var (

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 func TestMaintenanceAndBansOutlastReloadAndRestart(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // TestCurlUploadsUpToBodyMax uses a limit above 1 MiB, from which curl sends Expect over HTTP/1.1.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // TestCertbotHookOfTheManual orders three certificates with the printed command, and renews them. pen

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // The control port takes something away, and the file is edited to match, by

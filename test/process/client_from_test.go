@@ -16,9 +16,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // startRealIP starts an nginx that answers with the client that real_ip_recursive finds, and at /told

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 const siteWithProtectedName = `data_dir data

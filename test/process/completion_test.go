@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // The completion for bash is sourced by a real bash and asked.

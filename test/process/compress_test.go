@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // davServers serve dir/ROOT, take PUT, and append the status of each response for /page.html to

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 const davModule = "/usr/lib/nginx/modules/ngx_http_dav_ext_module.so"

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // remembering starts a pen with a data directory and three servers, and lets

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"pen/internal/admin/facts"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // startWithLines starts pen with a file of these lines, which are separated by "; ".

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/servers"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/servers"
 )
 
 // TestPasswordOfHealthChecks: only root can read its file, and nothing that pen says or stores has it.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // virtualHosts serve dir/staff for staff.test and the names below it, and dir/ROOT for all others.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // website is a pen with http in front of an nginx that serves files and stores what is PUT.

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // crashingApp notes each request for /crash in orders.log, and kills its worker before it responds.

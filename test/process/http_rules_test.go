@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // curl has a client certificate and a cookie jar, and reaches two nginx under a path. It keeps its

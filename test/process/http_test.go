@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // TestNginxLearnsFromHeadsWhoAsks: curl's requests, one after the other on a connection,

@@ -16,8 +16,8 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // checkedPort is where the machines of the servers {a} and {b} are checked.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // haproxyFile has what people mostly have: servers in turn, clients that come back, an access

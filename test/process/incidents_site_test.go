@@ -22,8 +22,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/names"
-	"pen/test/rig"
+	"pen/test/lib/names"
+	"pen/test/lib/rig"
 )
 
 const siteName = "www.example.test"

@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // needFiles skips where a process may not open as many files as a test needs.

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 func TestMain(m *testing.M) {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"pen/internal/admin/metrics/metricstest"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // scrape asks as Prometheus does, and reads as strictly.

@@ -21,8 +21,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 var (

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 func TestSeveralPortsThroughRevertAndUpgrade(t *testing.T) {

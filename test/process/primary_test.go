@@ -18,10 +18,10 @@ import (
 	"time"
 
 	"pen/internal/admin/facts"
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/servers"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/servers"
+	"pen/test/lib/tier"
 )
 
 // These tests run real databases at {a} and {b}, behind a file with a check for the primary and no

@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 func nobody(t testing.TB) (uid, gid int) {

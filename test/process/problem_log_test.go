@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 func TestAnOutageOfTheApplicationIsRecorded(t *testing.T) {

@@ -18,8 +18,8 @@ import (
 
 	"pen/internal/admin/facts"
 	"pen/internal/admin/history"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 func getJSON(t *testing.T, url string, into any) {

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // peer is a program that speaks the PROXY protocol.

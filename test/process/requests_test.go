@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"pen/internal/admin/facts"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // responses returns how many requests the metrics show, by their class and by the histogram.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/names"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/names"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // round waits until the name was asked for again since now, twice, so that what came

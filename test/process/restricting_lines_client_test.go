@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // A siteProtocol is what a listener and its clients speak.

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"pen/internal/config"
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // If pen accepts a new line that restricts access, it enforces that line. This test puts each such line

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 func startNginxWith(t testing.TB, dir, settings string) {

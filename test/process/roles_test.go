@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // A process may open 20,000 files where these tests run, and pen needs most of

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 func serverLine(addr string) string {

@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // markedLines have a mark in each word that is not public. The patterns of bugreport do not know it.

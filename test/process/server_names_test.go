@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // configure writes the file, with semicolons for line ends, and returns its name.

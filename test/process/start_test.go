@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 func TestBackgroundServesWhenTheStarterEnds(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/names"
-	"pen/test/poll"
-	"pen/test/rig"
-	"pen/test/tier"
+	"pen/test/lib/names"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
+	"pen/test/lib/tier"
 )
 
 // rsyslogConf writes each message as the fields that the parser for RFC 5424 has found.

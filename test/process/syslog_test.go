@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // newDev gives a shell a /dev of its own, with a log socket that the test

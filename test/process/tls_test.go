@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // sclient is openssl's client, which ends when the server does.

@@ -10,7 +10,7 @@ import (
 
 	"pen/internal/admin/control"
 	"pen/internal/config"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // tokenOf is the token of a level in withTokens; None has none.

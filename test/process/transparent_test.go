@@ -21,8 +21,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // site is three machines in network namespaces: a client, the one for pen, and a

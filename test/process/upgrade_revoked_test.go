@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 func TestARevocationEndsAWebSocketTwoUpgradesAgo(t *testing.T) {

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // upgradable is a pen whose program can be exchanged.

@@ -21,8 +21,8 @@ import (
 	"time"
 
 	"pen/internal/admin/facts"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 const pageToken = "0123456789abcdef0123"

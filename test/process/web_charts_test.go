@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"testing"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // chartTools begins each script of TestPageCharts. Real traffic would take minutes to fill a chart,

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"pen/internal/admin/facts"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // openSite starts a node with this configuration, and opens its page. It returns the address of that.

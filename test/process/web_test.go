@@ -22,8 +22,8 @@ import (
 	"time"
 
 	"pen/internal/admin/facts"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // browser is a Chromium that a test drives by WebDriver.

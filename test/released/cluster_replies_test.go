@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // TestClusterReplies plays transcripts of `cluster ...` to a cluster of the last

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
 )
 
 // A cluster of the last release may still be at the level of the release before. It goes to this checkout node

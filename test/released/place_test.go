@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }

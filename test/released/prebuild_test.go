@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // make prebuild runs this test first, so that the others find the last release in the cache.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // commands are given to both, in this order. A line that begins with an address

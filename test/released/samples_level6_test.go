@@ -11,9 +11,9 @@ import (
 	"strings"
 	"syscall"
 
-	"pen/test/lab"
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // level6 are the commands for those things of state level 6 that one command stores.

@@ -2,7 +2,7 @@
 
 package released
 
-import "pen/test/rig"
+import "pen/test/lib/rig"
 
 // level7 are the commands for those things of state level 7 that one command stores.
 var level7 = []string{

@@ -5,8 +5,8 @@ package released
 import (
 	"strings"
 
-	"pen/test/lab"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
 )
 
 // level8 are the commands for those things of state level 8 that one command stores.

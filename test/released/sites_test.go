@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/lab"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
 )
 
 func (s siteSample) path() string { return filepath.Join("testdata", "site-"+s.name+".tar.gz") }

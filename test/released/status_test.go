@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // runs end by themselves. A running pen has {control}.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"pen/proxy"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 var (

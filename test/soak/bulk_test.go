@@ -9,7 +9,7 @@ import (
 	"net"
 	"sync"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // Bulk transfers use up their budgets, and so are queued for another turn of their loop. A

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // fault is what a server does with a request, beyond answering it.

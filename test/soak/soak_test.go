@@ -24,7 +24,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 var (

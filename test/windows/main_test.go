@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/rig"
+	"pen/test/lib/poll"
+	"pen/test/lib/rig"
 )
 
 // Wine makes a whole Windows of a new directory when it is first used, which takes

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
+	"pen/test/lib/poll"
 )
 
 func TestOverloadCountsOnlyRightAnswers(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // A node stops, or its disk does, while raft is in the middle of a change. Whichever operation is

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"pen/cluster/internal/election"
-	"pen/test/racedetector"
-	"pen/test/tier"
+	"pen/test/lib/racedetector"
+	"pen/test/lib/tier"
 )
 
 // fewFaults bounds the worlds that also get a cut link or a flaw, or run under the race detector.

@@ -16,7 +16,7 @@ import (
 
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport/lan"
-	"pen/test/racedetector"
+	"pen/test/lib/racedetector"
 )
 
 // testGossip is a node with a Mux and gossip over it.

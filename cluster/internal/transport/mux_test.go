@@ -22,7 +22,7 @@ import (
 
 	"pen/cluster/internal/ident"
 	"pen/cluster/internal/transport/lan"
-	"pen/test/poll"
+	"pen/test/lib/poll"
 )
 
 // testWire is a Mux that runs.

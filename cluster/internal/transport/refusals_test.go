@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pen/cluster/internal/ident"
-	"pen/test/poll"
+	"pen/test/lib/poll"
 )
 
 // TestRefusalsForPeople: one line for one address and reason, whoever had called.

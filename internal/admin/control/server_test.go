@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/tier"
 )
 
 // echo answers with the line and who asked.

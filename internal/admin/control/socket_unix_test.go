@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 func listen(path string) (*Server, error) {

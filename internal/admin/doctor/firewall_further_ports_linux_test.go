@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 	"pen/vip"
 )
 

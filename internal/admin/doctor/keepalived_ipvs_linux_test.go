@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/internal/config"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // startShell starts a process that waits for input, and returns it with its directory in /proc.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // serving is a server under test.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
+	"pen/test/lib/poll"
 )
 
 // patience is for what happens at once on a machine that is not busy.

@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pen/test/poll"
+	"pen/test/lib/poll"
 )
 
 // childEnv makes TestBackgroundChild play the process in the background.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // TestMain runs a script instead of the tests, if it is asked to: with other rights than those of

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
+	"pen/test/lib/poll"
 )
 
 // script makes a program of a shell's commands.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/tier"
 	"pen/vip"
 )
 

@@ -14,8 +14,8 @@ import (
 	"pen/internal/base/spool"
 	"pen/proxy"
 	"pen/state"
-	"pen/test/racedetector"
-	"pen/test/tier"
+	"pen/test/lib/racedetector"
+	"pen/test/lib/tier"
 )
 
 func visit() proxy.AccessRecord {

@@ -16,7 +16,7 @@ import (
 
 	"pen/internal/base/spool"
 	"pen/internal/config"
-	"pen/test/poll"
+	"pen/test/lib/poll"
 )
 
 const receiverPatience = 10 * time.Second

@@ -19,8 +19,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"pen/test/poll"
-	"pen/test/tier"
+	"pen/test/lib/poll"
+	"pen/test/lib/tier"
 )
 
 // safeBuffer is a log that is read while it is written.

@@ -13,7 +13,7 @@ import (
 	"pen/internal/node/outage"
 	"pen/proxy"
 	"pen/state"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // Parts of the sites. A semicolon separates lines.

@@ -10,7 +10,7 @@ import (
 	"pen/internal/config"
 	"pen/internal/node/privileges"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 func TestKeysAreReadWithTheEyesOfTheUser(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 
 	"pen/internal/config"
 	"pen/state"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 	"pen/vip"
 )
 

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // childEnv makes a test play the process that changes its rights.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"pen/state"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 // The test measures the contents before compression. The compressed size is no measure, since gzip leaves

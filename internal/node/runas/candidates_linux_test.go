@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 func TestPathsAfterAnUnknownOption(t *testing.T) {

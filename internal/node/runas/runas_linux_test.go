@@ -15,7 +15,7 @@ import (
 	"pen/internal/config"
 	"pen/internal/host/program"
 	"pen/internal/node/notify"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 func TestMain(m *testing.M) {

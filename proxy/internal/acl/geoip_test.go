@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 var somewhere = map[netip.Prefix]string{

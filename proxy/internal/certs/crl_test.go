@@ -21,7 +21,7 @@ import (
 
 	"pen/proxy/internal/certs/certtest"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 func revokes(r *Revocations, c *certtest.Cert) bool {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // shop has a server for each name, and a gap for "-".

@@ -8,7 +8,7 @@ import (
 
 	"pen/proxy/internal/http1"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 var (

@@ -18,7 +18,7 @@ import (
 
 	"pen/proxy/internal/deflate"
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 const (

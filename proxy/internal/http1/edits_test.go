@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // rulesOf reads lines such as "request set NAME VALUE".

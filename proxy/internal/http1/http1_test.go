@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // outcome is what becomes of what a client sends, and comes in pieces of that size: what goes on to

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"pen/state"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 // judge is a server that reads what goes on, and has a program behind it that tells what came of

@@ -8,7 +8,7 @@ import (
 
 	h2 "golang.org/x/net/http2"
 
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 const (

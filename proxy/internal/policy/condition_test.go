@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"pen/proxy/internal/policy"
-	"pen/test/tier"
+	"pen/test/lib/tier"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 const (

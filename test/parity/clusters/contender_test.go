@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"pen/test/lab"
-	"pen/test/rig"
+	"pen/test/lib/lab"
+	"pen/test/lib/rig"
 )
 
 // The services. All clients speak HTTP, and all services have the same servers.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"pen/test/lab"
+	"pen/test/lib/lab"
 )
 
 // port is a port of the switch.

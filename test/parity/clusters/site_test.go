@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pen/internal/base/wait"
-	"pen/test/lab"
-	"pen/test/poll"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 var tableRounds = flag.Int("table", 0, "measure the short faults of bench/RESULTS.md in this many rounds, and write their rows there")

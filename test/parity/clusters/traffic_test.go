@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"pen/internal/base/wait"
-	"pen/test/lab"
-	"pen/test/poll"
+	"pen/test/lib/lab"
+	"pen/test/lib/poll"
 )
 
 const (

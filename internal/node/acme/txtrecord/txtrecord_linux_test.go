@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"pen/internal/base/wait"
-	"pen/test/rig"
+	"pen/test/lib/rig"
 )
 
 const (
