@@ -246,19 +246,26 @@ func anchor(heading string) string {
 	return strings.ReplaceAll(heading, " ", "-")
 }
 
-// TestHeadlinesAreMeasured: the README promises what the benchmarks have. Only its quotation of the
-// demo is exempt, which test/tools/demo compares with a run.
+// TestHeadlinesAreMeasured: the README promises what the benchmarks have, and quotes no ratio that may be 1.
+// Only its quotation of the demo is exempt, which test/demo compares with a run.
 func TestHeadlinesAreMeasured(t *testing.T) {
-	measured, found := read(t, "benchmarks.md"), 0
 	readme := regexp.MustCompile("```text\nsite.conf is in force [^`]*```").ReplaceAllString(read(t, "../README.md"), "")
-	for _, m := range regexp.MustCompile(`(\d+) ms|(\d\.\d\d)\s(?:of|times|%|GB)`).FindAllStringSubmatch(readme, -1) {
-		found++
-		if figure := m[1] + m[2]; !strings.Contains(measured, "| "+figure+" ") {
-			t.Errorf("the README has %s, benchmarks.md does not", figure)
+	times := regexp.MustCompile(`(\d+) ms`).FindAllStringSubmatch(readme, -1)
+	ratios := regexp.MustCompile(`(\d\.\d\d)\s(?:of|times|%|GB)`).FindAllStringSubmatch(readme, -1)
+	if len(times) < 4 || len(ratios) == 0 {
+		t.Errorf("got %d times and %d ratios, want at least 4 and 1", len(times), len(ratios))
+	}
+	for _, m := range times {
+		if !strings.Contains(read(t, "benchmarks.md"), "| "+m[1]+" ") {
+			t.Errorf("the README has %s, benchmarks.md does not", m[0])
 		}
 	}
-	if found < 5 {
-		t.Errorf("got %d figures, want 5 at least", found)
+	const excludesOne = ` \((0\.\d\d-0\.\d\d|1\.(0[1-9]|[1-9]\d)-[\d.]+)\)`
+	for _, m := range ratios {
+		row := regexp.MustCompile(`\| HTTPS request[^|]*\| \d+ \| ` + regexp.QuoteMeta(m[1]) + excludesOne)
+		if !row.MatchString(read(t, "../bench/RESULTS.md")) {
+			t.Errorf("the README has %s, but no HTTPS request of RESULTS.md has it with an interval that excludes 1", m[1])
+		}
 	}
 }
 

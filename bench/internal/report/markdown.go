@@ -61,4 +61,18 @@ func (m Markdown) Figure(column string, row ...string) string {
 	return figure
 }
 
+// Compared words the ratio in a cell, as in "0.79 times as much". It returns "about as much" if the
+// ratio's interval includes 1. quantity is "much" or "many".
+func (m Markdown) Compared(quantity, column string, row ...string) string {
+	match := ratioCell.FindStringSubmatch(m.Cell(column, row...))
+	if match == nil {
+		return missing
+	}
+	ratio, low, high := match[1], match[2], match[3]
+	if low != "" && verdictOfInterval(low, high) == "undecided" {
+		return "about as " + quantity
+	}
+	return ratio + " times as " + quantity
+}
+
 func cellsOf(line string) []string { return strings.Split(strings.Trim(line, "| \n"), " | ") }

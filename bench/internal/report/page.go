@@ -82,15 +82,16 @@ func (p page) Main() Result {
 	return slices.MaxFunc(p, func(a, b Result) int { return cases[a.Run.UnixNano()] - cases[b.Run.UnixNano()] })
 }
 
-// Exceptions names the cases that are from another run, or have a repeated round.
+// Exceptions names the cases that are from another day, machine or pen, or have a repeated round.
 func (p page) Exceptions() string {
 	var all []string
+	main := p.Main()
 	for _, r := range p {
 		if r.Error != "" {
 			continue
 		}
-		if !r.Run.Equal(p.Main().Run) {
-			all = append(all, r.describeSeparateRun(p.Main()))
+		if differences := r.differencesFrom(main); differences != "" {
+			all = append(all, fmt.Sprintf("`%s` was measured %s", r.Case, differences))
 		}
 		if r.Repeated != "" {
 			all = append(all, fmt.Sprintf("a failed round of `%s` was repeated", r.Case))
@@ -99,16 +100,19 @@ func (p page) Exceptions() string {
 	return strings.Join(all, "; ")
 }
 
-// describeSeparateRun also names the machine and the pen, where they differ from those of the main run.
-func (r Result) describeSeparateRun(main Result) string {
-	text := fmt.Sprintf("`%s` is from a separate run on %s", r.Case, r.Run.Format(time.DateOnly))
+// differencesFrom names the day, the machine and the pen of a result, where they differ from those of main.
+func (r Result) differencesFrom(main Result) string {
+	var all []string
+	if day := r.Run.Format(time.DateOnly); day != main.Run.Format(time.DateOnly) {
+		all = append(all, "on "+day)
+	}
 	if r.Machine != main.Machine {
-		text += " (" + r.Machine + ")"
+		all = append(all, "on another machine ("+r.Machine+")")
 	}
 	if version := (page{r}).Versions(Subject, "pen"); version != "" && version != (page{main}).Versions(Subject, "pen") {
-		text += ", with pen " + version
+		all = append(all, "with pen "+version)
 	}
-	return text
+	return strings.Join(all, ", ")
 }
 
 // Versions lists the versions of a program that were measured in a role.

@@ -87,17 +87,15 @@ func TestEachTakeoverComesFromItsOwnCase(t *testing.T) {
 	}
 }
 
-func TestASeparateRunNamesWhatDiffers(t *testing.T) {
-	main, same, other := resultOf("main"), resultOf("same"), resultOf("other")
+func TestASeparateRunIsNamedOnlyByWhatDiffers(t *testing.T) {
+	same, other := resultOf("same"), resultOf("other")
+	same.Run = same.Run.Add(time.Hour)
+	other.Run = other.Run.Add(2 * time.Hour)
 	other.Machine = "4 CPUs"
 	other.Contenders[0].Version = "9"
-	for want, r := range map[string]Result{
-		"`same` is from a separate run on 0001-01-01":                       same,
-		"`other` is from a separate run on 0001-01-01 (4 CPUs), with pen 9": other,
-	} {
-		if got := r.describeSeparateRun(main); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
+	got := page{resultOf("one"), resultOf("two"), same, other}.Exceptions()
+	if want := "`other` was measured on another machine (4 CPUs), with pen 9"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -131,7 +129,7 @@ func TestPageFromSavedResults(t *testing.T) {
 		"| quiet site, GB written a day | 0.00 (8.64) |",
 		"  ## Short faults  | kept |  ## CPU time",
 		"| DNS query | **failed** |",
-		"Exceptions: `http` is from a separate run on 2030-01-02; a failed round of `http` was repeated.",
+		"Exceptions: `http` was measured on 2030-01-02; a failed round of `http` was repeated.",
 	} {
 		if !strings.Contains(strings.ReplaceAll(text, "\n", " "), want) {
 			t.Errorf("no %q in:\n%s", want, text)

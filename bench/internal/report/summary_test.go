@@ -54,6 +54,22 @@ func TestThePublishedSummaryAndChartFollowTheTables(t *testing.T) {
 	}
 }
 
+func TestARatioWhoseIntervalIncludesOneIsNotQuoted(t *testing.T) {
+	for cell, want := range map[string]string{
+		"0.79 (0.73-0.86) ahead":     "0.79 times as many",
+		"1.20 (1.01-1.43)":           "1.20 times as many",
+		"1.19 (0.85-1.65) undecided": "about as many",
+		"0.97 (0.95-1.00) undecided": "about as many",
+		"1.19":                       "1.19 times as many", // a single round has no interval
+		missing:                      missing,
+	} {
+		table := Markdown(row("work", "ratio") + "\n" + row("HTTPS", cell) + "\n")
+		if got := table.Compared("many", "ratio", "HTTPS"); got != want {
+			t.Errorf("%s: got %q, want %q", cell, got, want)
+		}
+	}
+}
+
 func TestChartHasTheRatiosToRivals(t *testing.T) {
 	picture, err := drawChart(`## CPU time
 
