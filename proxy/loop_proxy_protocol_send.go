@@ -19,7 +19,7 @@ func (l *loop) appendProxyHeader(b []byte, c *conn, a *proxyproto.Addrs) []byte 
 	var fields []byte
 	if secure := l.clientTLS(c); secure != nil {
 		s := secure.conn.ConnectionState()
-		if secure.proof != nil && !c.frontend.policy.SeesCertificate(l.entryOf(c).policy, secure.proof) {
+		if len(secure.proof.Chains()) == 0 || !c.frontend.policy.SeesCertificate(l.entryOf(c).policy, secure.proof) {
 			s.PeerCertificates = nil
 		}
 		fields = proxyproto.TLSFields(&s, ciphers.Name(s.CipherSuite))

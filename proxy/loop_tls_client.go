@@ -25,8 +25,8 @@ func (l *loop) beginClientHandshake(c *conn, store *certs.Store, addrs proxyprot
 		newConn: func(t *tlsTransport) *tls.Conn { return tls.Server(t, store.Config) },
 		done: func(c *conn, h *handshake, err error) {
 			c.frontend.noteOffer(store, h.offer, c.client, err)
-			if err == nil && h.question != (certs.Question{}) {
-				h.socket.proof = certs.NewProof(h.question, new(h.socket.conn.ConnectionState()))
+			if err == nil && h.answer != nil {
+				h.socket.proof = certs.NewProof(h.question, h.answer)
 			}
 			switch {
 			case err != nil:
@@ -62,11 +62,11 @@ func (l *loop) proofOf(c *conn) *certs.Proof {
 // DemandFor implements certs.Conn.
 func (t *tlsTransport) DemandFor(name string) *certs.Demand { return t.handshake.entry.DemandFor(name) }
 
-// Asked implements certs.Conn.
-func (t *tlsTransport) Asked(q certs.Question) { t.handshake.question = q }
-
-// Server implements certs.Conn.
-func (t *tlsTransport) Server() *tls.Conn { return t.handshake.socket.conn }
+// Answered implements certs.Conn.
+func (t *tlsTransport) Answered(q certs.Question, answer *tls.ConnectionState) {
+	t.handshake.question = q
+	t.handshake.answer = answer
+}
 
 // rejectHandshake closes a client whose handshake has failed. hello is its first input.
 func (l *loop) rejectHandshake(c *conn, hello []byte, err error) {

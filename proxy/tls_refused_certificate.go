@@ -1,30 +1,22 @@
 package proxy
 
 import (
-	"crypto/tls"
-	"errors"
 	"net/netip"
 	"time"
 
-	"pen/internal/base/textfmt"
+	"pen/proxy/internal/certs"
 )
 
-// Bounds of the log about refused certificates, which any client can provoke and fill.
-const (
-	refusedCertificateLogEvery = 10 * time.Second
-	maxCertificateText         = 200 // bytes
-)
+// refusedCertificateLogEvery bounds the log about refused certificates, which any client can provoke.
+const refusedCertificateLogEvery = 10 * time.Second
 
-// logRefusedCertificate logs, rate-limited, why a client's certificate is invalid, if that is what the
-// handshake's error says. The client gets only an alert, so the operator has no other way to find out.
+// logRefusedCertificate logs, rate-limited, why a client's certificate is invalid, if that is what err says.
+// The client gets only an alert, so the operator has no other way to find out. err may be nil.
 func (f *frontend) logRefusedCertificate(client netip.Addr, err error) {
-	invalid, ok := errors.AsType[*tls.CertificateVerificationError](err)
-	if !ok || len(invalid.UnverifiedCertificates) == 0 || !f.clientCertLog.Allow(time.Now(), refusedCertificateLogEvery) {
+	invalid := certs.AsInvalid(err)
+	if invalid == nil || !f.clientCertLog.Allow(time.Now(), refusedCertificateLogEvery) {
 		return
 	}
-	leaf := invalid.UnverifiedCertificates[0]
 	f.log.Warn("client certificate refused", "service", f.name, "client", client,
-		"subject", textfmt.Truncate(leaf.Subject.CommonName, maxCertificateText),
-		"issuer", textfmt.Truncate(leaf.Issuer.CommonName, maxCertificateText),
-		"err", textfmt.Truncate(invalid.Err.Error(), maxCertificateText))
+		"subject", invalid.Subject, "issuer", invalid.Issuer, "err", invalid.Reason)
 }

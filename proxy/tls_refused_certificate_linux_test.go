@@ -41,3 +41,27 @@ func TestTLSLogSaysWhyAClientCertificateIsRefused(t *testing.T) {
 		t.Errorf("want one line with the subject and the reason:\n%s", text)
 	}
 }
+
+// The listener admits the client, so only the target can say what is wrong with it.
+func TestTLSLogSaysWhyATargetRefusesACertificate(t *testing.T) {
+	for isHTTP, refusal := range map[bool]string{true: "403", false: noHandshake} {
+		var log bytes.Buffer
+		s := &namedSite{safe: newSafe(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))})}
+		staff, customers := certtest.NewAuthority(t, "staff", nil), certtest.NewAuthority(t, "customers", nil)
+		s.set(state.OptHTTP, state.Bool(isHTTP))
+		s.addTarget(adminName, "admin")
+		s.demand("admin", state.ClientCertificateRequired, staff)
+		s.demand("", state.ClientCertificateRequest, staff, customers)
+		bob := certtest.Sign(t, &x509.Certificate{Subject: pkix.Name{CommonName: "bob\nlevel=ERROR"}}, customers)
+		for range 3 {
+			s.visit(adminName, bob, "http/1.1").want(t, adminName, refusal)
+		}
+		if err := s.stop(); err != nil {
+			t.Fatal(err)
+		}
+		text := log.String()
+		if strings.Count(text, "unknown authority") != 1 || !strings.Contains(text, "bob") || strings.Contains(text, "\nlevel=ERROR") {
+			t.Errorf("http %t: want one line with the subject and the reason:\n%s", isHTTP, text)
+		}
+	}
+}

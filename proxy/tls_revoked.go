@@ -45,7 +45,7 @@ func (l *loop) isRevoked(c *conn) bool {
 		return false
 	}
 	isIn := func(lists *certs.Revocations) bool {
-		return lists != nil && lists.Revokes(secure.conn.ConnectionState().VerifiedChains)
+		return lists != nil && lists.Revokes(secure.proof.Chains())
 	}
 	revokedBy := func(f *frontend) bool { return isIn(f.revocations()) || isIn(l.engine.successorsLists.Load().of(f)) }
 	a := l.conns.arrival(c)
@@ -66,7 +66,7 @@ func (l *loop) isRevokedLeftover(c *conn, inForce map[string]*certs.Revocations)
 		return false
 	}
 	for service, lists := range inForce {
-		if (service == f.name || f.settings.Load().TLS.CRLFile != "") && lists.Revokes(secure.conn.ConnectionState().VerifiedChains) {
+		if (service == f.name || f.settings.Load().TLS.CRLFile != "") && lists.Revokes(secure.proof.Chains()) {
 			return true
 		}
 	}

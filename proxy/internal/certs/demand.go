@@ -48,19 +48,21 @@ type Question struct {
 
 // askFor adds the demand of a route's target to the configuration of a connection. base is the certificate
 // that the configuration was made from, and name is the client's server name. The listener's own CAs stay
-// in force, so the target's then apply only to each request.
-func (t *Store) askFor(d *Demand, own *tls.Config, base *loadedCert, name string) (cas Digest) {
+// in force, so the target's then apply only to each request. askFor returns the CAs of the handshake, and
+// the store with its revocation lists, which may be nil.
+func (t *Store) askFor(d *Demand, own *tls.Config, base *loadedCert, name string) (cas Digest, revoker *Store) {
 	verifier := base
+	revoker = t
 	if !t.set.AsksClients() {
 		verifier = d.cas()
-		d.store().refuseRevoked(own)
+		revoker = d.store()
 	}
 	own.ClientCAs = verifier.config.ClientCAs
 	own.ClientAuth = clientAuthOf(max(t.set.Client, d.Settings.Client))
 	// A session is resumed only under the name, the target and the CAs that it began with.
 	scope := sha256.Sum256(fmt.Appendf(nil, "%x %q %q %d %x", base.scope, strings.ToLower(name), d.Service, own.ClientAuth, verifier.trust))
 	t.keys.bind(own, scope)
-	return verifier.trust
+	return verifier.trust, revoker
 }
 
 func clientAuthOf(c state.ClientCertificate) tls.ClientAuthType {

@@ -13,7 +13,8 @@ const (
 )
 
 // TLSFields returns the TLV fields that describe a client's TLS: ALPN, server name, version, cipher
-// and certificate. cipher is OpenSSL's name of the cipher suite.
+// and certificate. cipher is OpenSSL's name of the cipher suite. s must have a client's certificate only
+// if it has been verified.
 func TLSFields(s *tls.ConnectionState, cipher string) []byte {
 	b := appendTLV(nil, tlvALPN, s.NegotiatedProtocol)
 	b = appendTLV(b, tlvAuthority, s.ServerName)
@@ -21,12 +22,10 @@ func TLSFields(s *tls.ConnectionState, cipher string) []byte {
 	unverified, name := uint32(1), ""
 	if len(s.PeerCertificates) > 0 {
 		name = s.PeerCertificates[0].Subject.CommonName
+		unverified = 0
 		about |= clientCertSess
 		if !s.DidResume {
 			about |= clientCertConn
-		}
-		if len(s.VerifiedChains) > 0 {
-			unverified = 0
 		}
 	}
 	value := binary.BigEndian.AppendUint32([]byte{about}, unverified)
