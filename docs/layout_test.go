@@ -49,6 +49,26 @@ func TestLinesAreWrapped(t *testing.T) {
 	}
 }
 
+// TestDocumentsStayShort counts words as wc does. At a limit, make room by removing what is said twice.
+func TestDocumentsStayShort(t *testing.T) {
+	manual, notes := 0, 0
+	for _, file := range projectFiles(t, ".md") {
+		words := len(strings.Fields(read(t, "../"+file)))
+		switch {
+		case file == "README.md", strings.HasPrefix(file, "docs/"):
+			manual += words
+		case path.Base(file) == "DESIGN.md":
+			notes += words
+		}
+	}
+	if limit := 72_000; manual > limit {
+		t.Errorf("the README and docs have %d words, want %d at most", manual, limit)
+	}
+	if limit := 37_390; notes > limit {
+		t.Errorf("the design notes have %d words, want %d at most", notes, limit)
+	}
+}
+
 func TestManualPagesAreWrapped(t *testing.T) {
 	for _, page := range append(projectFiles(t, ".1"), projectFiles(t, ".5")...) {
 		for i, line := range strings.Split(read(t, "../"+page), "\n") {

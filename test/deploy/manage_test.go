@@ -369,6 +369,8 @@ func TestComingFromKeepalivedAndHaproxy(t *testing.T) {
 	// The text that upgrading.md saves is the one that was applied.
 	a.types("penctl revisions show > /etc/pen/site.conf")
 	a.says("no difference", "apply", a.at("etc/site.conf"))
+	a.types("cd " + s.Dir + "; penctl revisions show > site.conf")
+	a.types("cd " + s.Dir + "; pen --check --offline -F site.conf")
 }
 
 // startPair starts what was there before.
