@@ -160,6 +160,12 @@ func TestCertificates(t *testing.T) {
 	const lost = "front: shop.test would have no certificate at port 8443"
 	star := edit(many, "www.pem shop.pem", "star.pem")
 	byPath := edit(many, "route www.test site;route shop.test shop", "route */app site")
+	byDomain := edit(byPath, "*/app", "*.test/app")
+	byPartial := edit(byPath, "*/app", "sh*/app")
+	refusing := byPath
+	for i := range 20 {
+		refusing = edit(refusing, "route */app", fmt.Sprintf("route */a%d respond 404;route */app", i))
+	}
 	judge(t, []change{
 		{"one is left out", many, edit(many, " shop.pem", ""), lost},
 		{"one for both", many, edit(many, "www.pem shop.pem", "both.pem"), ""},
@@ -169,6 +175,10 @@ func TestCertificates(t *testing.T) {
 		{"a wildcard without routes", edit(secure, "www.pem", "star.pem"), secure, "site: *.test would have no certificate at port 8443"},
 		{"an unused name", edit(many, "route shop.test shop;", ""), edit(many, "route shop.test shop;", "", " shop.pem", ""), ""},
 		{"a name that only a path serves", byPath, edit(byPath, " shop.pem", ""), lost},
+		{"a name that only a domain's path serves", byDomain, edit(byDomain, " shop.pem", ""), lost},
+		{"a name that only a partial name's path serves", byPartial, edit(byPartial, " shop.pem", ""), lost},
+		{"a name that another wildcard does not serve", edit(byPartial, "sh*/", "ww*/"), edit(byPartial, "sh*/", "ww*/", " shop.pem", ""), ""},
+		{"a name that is served after many refused paths", refusing, edit(refusing, " shop.pem", ""), lost},
 		{"a name that has had none", edit(many, " shop.pem", ""), edit(many, " shop.pem", "", "web2", "web3"), ""},
 		{"to an expired one", secure, edit(secure, "www.pem", "expired.pem"), "site: www.test would have no certificate at port 8443"},
 		{"from an expired one", edit(secure, "www.pem", "expired.pem"), edit(secure, "www.pem", "shop.pem"), ""},

@@ -2,7 +2,6 @@ package outage
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"pen/proxy"
@@ -53,9 +52,11 @@ func (s *site) samplesOf(entry *state.Service) []sample {
 	for _, pattern := range entry.Routes.Patterns() {
 		all = append(all, base.forRoute(pattern, entry.Routes[pattern])...)
 	}
-	wild := slices.DeleteFunc(slices.Clone(all), func(q sample) bool { return !q.hasWildName() })
-	for _, name := range s.certificatesOf(entry).names() {
-		all = append(all, s.sampleOfName(entry, name, wild))
+	if names := s.certificatesOf(entry).names(); len(names) > 0 {
+		wild := s.wildPathsOf(entry, all)
+		for _, name := range names {
+			all = append(all, s.sampleOfName(entry, base, name, wild))
+		}
 	}
 	all = append(all, base.forDiverts(entry.Diverts)...)
 	if entry.HTTP.ClientFrom.Header != "" && !entry.TLS.Enabled() {
@@ -112,16 +113,12 @@ func (q sample) forDiverts(lines state.Diverts) (all []sample) {
 	return all
 }
 
-// sampleOfName returns a sample for a name of a certificate. wild are the samples for any name, and for the
-// routes with a wildcard. The name gets the first of their paths at which it is served.
-func (s *site) sampleOfName(entry *state.Service, name string, wild []sample) sample {
-	q := wild[0]
+// sampleOfName returns a variant of q for a name of a certificate. If the name is not served at q's path, it
+// gets the first of the wild paths at which it is.
+func (s *site) sampleOfName(entry *state.Service, q sample, name string, wild wildPaths) sample {
 	q.Name = strings.ReplaceAll(name, "*", wildLabel)
-	for _, other := range wild {
-		if !state.NameMatches(other.host(), q.Name) {
-			continue
-		}
-		q.Path = other.Path
+	for _, path := range append([]string{q.Path}, wild.of(q.Name)...) {
+		q.Path = path
 		if s.visit(entry, q).isServed() {
 			break
 		}
