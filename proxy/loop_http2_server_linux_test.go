@@ -28,7 +28,7 @@ func holdCalls(t *testing.T, secure bool) (*testProxy, <-chan heldCall) {
 		}
 		io.CopyN(io.Discard, c, int64(len(http2.ClientPreface)))
 		frames := http2.NewFramer(c, c)
-		frames.WriteSettings()
+		frames.WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: 1})
 		for f, err := frames.ReadFrame(); err == nil; f, err = frames.ReadFrame() {
 			if f.Header().Type == http2.FrameHeaders {
 				calls <- c
@@ -50,8 +50,8 @@ func (c heldCall) answer(body []byte, complete bool) {
 	frames.WriteData(1, complete, nil)
 }
 
-// The responses share the loop's buffer and overflow it, and some end with their connection: by a
-// FIN, or with TLS by close_notify alone. No later event would make up for a read that is left out.
+// Some responses end with their connection: by a FIN, or with TLS by close_notify alone. No later event
+// would make up for a read that is left out.
 func TestGRPCResponsesOfOneTurn(t *testing.T) {
 	for name, secure := range map[string]bool{"plaintext": false, "TLS": true} {
 		t.Run(name, func(t *testing.T) {

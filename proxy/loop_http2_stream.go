@@ -17,6 +17,9 @@ type loopStream struct {
 	at          int       // the stream's index in loopSession.streams
 	target      *frontend // in phaseNoSlot: the service whose connection slot the stream waits for
 	badResponse error     // why the server's response cannot be translated
+
+	callStart  int64 // a gRPC call's place on its server connection, as a value of http2Server.sent
+	joinsUntil tick  // end of a gRPC call's wait for other calls' connects; 0: it has not waited
 }
 
 // streamsSpare is how many closed streams a loop keeps for reuse.

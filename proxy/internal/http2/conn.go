@@ -21,10 +21,11 @@ const Protocol = "h2"
 const Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 // Conn is one end of an HTTP/2 connection. Calls on a Conn or its streams may leave work for the
-// caller: Output to send and, at the server's end, streams of NextReady to serve.
+// caller: Output to send, and streams of NextReady to serve.
 type Conn struct {
 	onFault  func(Fault) // may be nil
 	isClient bool
+	client   clientEnd
 
 	// Receiving.
 	preface string  // the part of the client's preface that is still expected
@@ -136,7 +137,7 @@ func (c *Conn) Buffered() (bytes int) {
 	if c.block.open {
 		bytes += cap(c.block.lines) + cap(c.block.cookie)
 	}
-	return bytes
+	return bytes + c.client.skipped
 }
 
 // outputs holds the output buffers, so that an idle connection needs none.
@@ -157,11 +158,17 @@ func (c *Conn) outputRoom() int { return maxOutput - len(c.Output()) }
 // when the peer does not read the replies to its own frames.
 func (c *Conn) WantsInput() bool { return c.outputRoom() > -2*maxOutput }
 
-// freeStreams holds closed server-side streams for reuse.
+// freeStreams holds closed streams for reuse.
 var freeStreams = sync.Pool{New: func() any { return new(Stream) }}
 
+func (s *Stream) recycle() {
+	s.Owner = nil
+	s.conn = nil
+	freeStreams.Put(s)
+}
+
 // NextReady returns a stream that is new, or on which Read or Write may now succeed or fail. It
-// returns nil if there is none, and always at the client's end.
+// returns nil if there is none.
 func (c *Conn) NextReady() (next *Stream) {
 	for next == nil && c.served < len(c.ready) {
 		s := c.ready[c.served]
@@ -174,9 +181,7 @@ func (c *Conn) NextReady() (next *Stream) {
 			s.seen = true
 			next = s
 		} else if !s.isOpen { // the stream has left c.streams, so this was the last reference
-			s.Owner = nil
-			s.conn = nil
-			freeStreams.Put(s)
+			s.recycle()
 		}
 	}
 	if c.served == len(c.ready) {
@@ -193,7 +198,7 @@ func (c *Conn) NextReady() (next *Stream) {
 func (c *Conn) Ready() int { return len(c.ready) - c.served }
 
 func (c *Conn) markReady(s *Stream) {
-	if !s.isReady && !s.closed && !s.isDelayed && !c.isClient {
+	if !s.isReady && !s.closed && !s.isDelayed {
 		s.isReady, c.ready = true, append(c.ready, s)
 	}
 }
@@ -247,7 +252,7 @@ func (c *Conn) Broken() bool { return c.stage == failed }
 func (c *Conn) Abort() {
 	c.stage, c.partial, c.block = failed, nil, headerBlock{}
 	for _, s := range c.streams.all() {
-		s.cutOff(codeInternal)
+		s.cutOff(codeLost)
 	}
 }
 

@@ -70,6 +70,7 @@ const (
 	settingMaxStreams    = 3
 	settingInitialWindow = 4
 	settingMaxFrameSize  = 5
+	settingMaxHeaderList = 6
 
 	settingSize = 6
 )

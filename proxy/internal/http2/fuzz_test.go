@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -144,14 +145,18 @@ func checkInvariants(t *testing.T, c *Conn, held ...*Stream) {
 		if s.err == nil && !s.in.ended {
 			equal(t, s.in.window+s.in.body.used+s.in.freed, s.in.size)
 		}
-		equal(t, c.streams.get(s.id) == s, s.err == nil && (!s.in.ended || !s.out.ended))
+		equal(t, slices.Contains(c.streams, s), s.err == nil && (!s.in.ended || !s.out.ended))
 	}
 	for i, s := range c.streams {
-		equal(t, s.isOpen && s.conn == c && (i == 0 || c.streams[i-1].id < s.id), true)
+		equal(t, s.isOpen && s.conn == c && (i == 0 || c.streams[i-1].id < s.id || s.id == unsentID), true)
 	}
-	equal(t, reserve, spareWindow)
+	if c.isClient {
+		equal(t, reserve, MaxStreams*maxStreamWindow)
+	} else {
+		equal(t, reserve, spareWindow)
+	}
 	for _, s := range c.blocked {
-		equal(t, s.isBlocked && c.streams.get(s.id) == s, true)
+		equal(t, s.isBlocked && slices.Contains(c.streams, s), true)
 	}
 	equal(t, c.window >= 0 && c.spare >= 0, true)
 }
@@ -218,27 +223,36 @@ func FuzzServer(f *testing.F) {
 func FuzzClient(f *testing.F) {
 	addScripts(f)
 	f.Fuzz(func(t *testing.T, choices []byte) {
-		p, c := serve(t)
+		p, first := serve(t)
+		c, held := p.conn, []*Stream{first}
 		var frames []string
-		var response string
+		responses := map[*Stream]string{}
 		for s := script(choices[:min(len(choices), 1000)]); len(s) > 0; {
-			switch action, n := s.next()%8, s.next(); {
+			action, n := s.next()%8, s.next()
+			i := n % len(held)
+			switch stream := held[i]; {
 			case action < 3:
-				s.frame(p, c.lastID-uint32(n/250*2), ":status=200", ":status=100", ":status=204", ":status=200|content-length=2", "grpc-status=0")
-			case action < 6 && c.stream.out.begun:
-				response += s.use(c)
+				s.frame(p, min(stream.id, c.lastID)-uint32(n/250*2), ":status=200", ":status=100", ":status=204", ":status=200|content-length=2", "grpc-status=0")
+			case action < 6 && stream.out.begun:
+				responses[stream] += s.use(stream)
 			case action < 6:
-				_, _ = c.Write([]byte(s.of(getLines+"\r\n", postLines+chunked, postLines+"Content-Length: 2\r\n\r\n"))) // may have been reset
+				_, _ = stream.Write([]byte(s.of(getLines+"\r\n", postLines+chunked, postLines+"Content-Length: 2\r\n\r\n"))) // may have been reset
 			case action == 7:
 				frames = append(frames, p.frames()...)
+			case n >= 128 && len(held) < 4:
+				held = append(held, c.Open(nil, nil))
 			default:
-				if c.Reusable() {
-					checkResponse(t, response)
+				if stream.err == nil && stream.in.drained() {
+					checkResponse(t, responses[stream])
 				}
-				c.Next()
-				response = ""
+				delete(responses, stream)
+				stream.Close()
+				held[i] = c.Open(nil, nil)
 			}
-			checkInvariants(t, &c.Conn, &c.stream)
+			for stream := c.NextReady(); stream != nil; stream = c.NextReady() {
+				equal(t, slices.Contains(held, stream), true)
+			}
+			checkInvariants(t, c, held...)
 		}
 		checkOrder(t, append(frames, p.frames()...))
 	})

@@ -97,6 +97,7 @@ func (s *Stream) receiveResponse(b *headerBlock) {
 		s.in.chunked = true
 	}
 	s.in.text, s.in.left, s.in.begun, s.in.ended = append(head, "\r\n"...), b.length, !interim, b.endsStream
+	s.conn.markReady(s)
 	s.retireIfEnded()
 }
 

@@ -50,17 +50,16 @@ func dial(t testing.TB, settings ...h2.Setting) *peer {
 	return p
 }
 
-// serve returns a server, and its Client before the first request.
-func serve(t testing.TB) (*peer, *Client) {
+// serve returns a server whose SETTINGS are on their way, and the stream for its first request.
+func serve(t testing.TB, settings ...h2.Setting) (*peer, *Stream) {
 	p, c := newPeer(t), NewClient(true)
 	if !bytes.HasPrefix(c.Output(), []byte(h2.ClientPreface)) {
 		t.Fatalf("the client begins with %q", c.Output())
 	}
 	c.Sent(len(h2.ClientPreface))
-	c.Next()
-	p.conn = &c.Conn
-	p.must(p.WriteSettings())
-	return p, c
+	p.conn = c
+	p.must(p.WriteSettings(settings...))
+	return p, c.Open(nil, nil)
 }
 
 func window(n uint32) h2.Setting { return h2.Setting{ID: h2.SettingInitialWindowSize, Val: n} }

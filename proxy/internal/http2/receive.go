@@ -234,6 +234,10 @@ func (c *Conn) onSettings(f frame) Code {
 			return codeFlowControl
 		case id == settingInitialWindow:
 			initial = int(value)
+		case id == settingMaxStreams:
+			c.client.maxStreams = int(min(value, MaxStreams))
+		case id == settingMaxHeaderList:
+			c.client.maxHead = int(min(value, maxSharedHead))
 		case id == settingTableSize:
 			c.shrinkTable = true
 		}
@@ -303,7 +307,8 @@ func (c *Conn) onWindowUpdate(f frame) Code {
 		if !addToWindow(&c.window, n) {
 			return codeFlowControl
 		}
-		if wasShut {
+		c.client.peakWindow = max(c.client.peakWindow, c.window)
+		if wasShut || c.isClient { // at the client's end, the reserve also blocks streams
 			c.unblock()
 		}
 	case s == nil:

@@ -121,6 +121,9 @@ func (s *Stream) Close() {
 	s.in.discard()
 	s.in = inbound{window: s.in.window}
 	s.err = ErrReset
+	if s.conn.isClient && !s.isReady { // otherwise NextReady does this
+		s.recycle()
+	}
 }
 
 // linger discards a frame of a closed stream, whose response was complete before its request. Some
@@ -148,6 +151,9 @@ func (s *Stream) reject(code Code) {
 func (s *Stream) fail(code Code) {
 	s.err = ErrReset
 	s.code = code
+	if s.conn.isClient {
+		s.conn.client.failures++
+	}
 	s.in.discard()
 	s.retire()
 }
@@ -185,6 +191,9 @@ func (s *Stream) retire() {
 		s.isDelayed, c.admission.delayed = false, without(c.admission.delayed, s)
 	}
 	c.markReady(s)
+	if c.isClient && len(c.streams) == 1 { // the last stream may use the window's reserve
+		c.unblock()
+	}
 }
 
 func without(all []*Stream, s *Stream) []*Stream {

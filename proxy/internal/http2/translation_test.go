@@ -216,11 +216,12 @@ func TestClientReadsResponses(t *testing.T) {
 				p.must(err)
 				p.piece = piece
 				p.message(c.sent...)
-				equal(t, client.Reusable(), false)
+				equal(t, p.conn.Reusable(), false)
 				equal(t, read(client, piece), c.want)
 				_, reset := client.ResetCode()
 				equal(t, reset, c.want == "")
-				equal(t, client.Reusable(), c.want != "")
+				client.Close()
+				equal(t, p.conn.Reusable(), c.want != "")
 			}
 		})
 	}
@@ -249,9 +250,9 @@ func TestClientAtTheEndOfACall(t *testing.T) {
 			equal(t, read(client, whole), c.want)
 			code, _ := client.ResetCode()
 			equal(t, code, c.code)
-			equal(t, client.Reusable(), c.reusable)
-			client.Next()
-			if _, err = write(client, getLines+"\r\n", whole); c.reusable {
+			client.Close()
+			equal(t, p.conn.Reusable(), c.reusable)
+			if _, err = write(p.conn.Open(nil, nil), getLines+"\r\n", whole); p.conn.stage == running {
 				p.expect("HEADERS 3 :scheme=https|:method=GET|:path=/|:authority=a; END 3")
 			} else if !errors.Is(err, ErrReset) {
 				t.Errorf("the next request got %v", err)
@@ -262,7 +263,7 @@ func TestClientAtTheEndOfACall(t *testing.T) {
 
 func TestClientDoesNotResetAnUnusedStream(t *testing.T) {
 	p, client := serve(t)
-	client.Next()
+	client.Close()
 	p.expect("")
 }
 
