@@ -21,6 +21,9 @@ func (v Value) list() state.List {
 	return state.Numbered(v.Int)
 }
 
+// IsName reports whether the argument is the name of an access list or of a server, and not its number.
+func (v Value) IsName() bool { return isName(v.Text) }
+
 // isName reports whether text begins as the name of an access list does, not as a number.
 func isName(text string) bool {
 	if text == "" {
@@ -83,7 +86,7 @@ func (s *Statement) refuseList(v Value) *Reply {
 // AsksHits reports whether the statement is `acl LIST hits`, which asks for the match count of each
 // entry.
 func (s *Statement) AsksHits() bool {
-	return s.context == InControl && !s.No && s.Keyword.Name == "acl" && len(s.Args) == 2 && s.Args[1].Text == "hits"
+	return s.Context == InControl && !s.No && s.Keyword.Name == "acl" && len(s.Args) == 2 && s.Args[1].Text == "hits"
 }
 
 // List is the access list that a statement is about.
@@ -105,8 +108,8 @@ func aclOps(s *Statement, e *environment) ([]state.Op, error) {
 	if err != nil {
 		return nil, &Refused{Err: err}
 	}
-	if s.context == InControl && !isClassicList(e.view, list) {
-		ops = append(ops, s.keepEndOps(entriesOf(e.view, list))...)
+	if s.Context == InControl && !IsClassicList(e.view, list) {
+		ops = append(ops, s.keepEndOps(EntriesOf(e.view, list))...)
 	}
 	return append(ops, s.moreEntries...), nil
 }
@@ -121,7 +124,7 @@ func (s *Statement) keepEndOps(entries []state.ACLEntry) (ops []state.Op) {
 	if first < 0 || slices.ContainsFunc(entries[first:], isNarrow) {
 		return nil
 	}
-	added, _ := parseEntries(s.texts(1)) // entryOps has checked them
+	added, _ := parseEntries(s.ArgTexts(1)) // entryOps has checked them
 	for _, e := range entries[first:] {
 		opposes := func(a state.ACLEntry) bool { return a.Mask == e.Mask && a.Permit != e.Permit }
 		if isNarrow(added[0]) || slices.ContainsFunc(added, opposes) {
@@ -134,9 +137,15 @@ func (s *Statement) keepEndOps(entries []state.ACLEntry) (ops []state.Op) {
 	return append(ops, appendOps(s.List(), entries[first:])...)
 }
 
+// AddedEntries returns the entries that a valid `acl LIST ENTRY` adds.
+func (s *Statement) AddedEntries() []state.ACLEntry {
+	entries, _ := parseEntries(s.ArgTexts(1)) // it was checked
+	return entries
+}
+
 // entryOps returns the operations of a statement that adds an entry.
 func (s *Statement) entryOps() ([]state.Op, error) {
-	entries, err := parseEntries(s.texts(1))
+	entries, err := parseEntries(s.ArgTexts(1))
 	return appendOps(s.List(), entries), err
 }
 
@@ -181,8 +190,8 @@ func aclCheck(s *Statement) *Error {
 	if s.No || len(s.Args) == 1 || s.AsksHits() || s.RemovesEntry() {
 		return nil
 	}
-	if _, err := parseEntries(s.texts(1)); err != nil {
-		return &Error{Pos: s.at(1), What: err.Error()}
+	if _, err := parseEntries(s.ArgTexts(1)); err != nil {
+		return &Error{Pos: s.ArgPos(1), What: err.Error()}
 	}
 	return nil
 }
@@ -191,7 +200,7 @@ func aclWarning(s *Statement) (what, want, hint string) {
 	if s.No || len(s.Args) == 1 || s.RemovesEntry() {
 		return "", "", ""
 	}
-	return aclEntryWarning(s.texts(1))
+	return aclEntryWarning(s.ArgTexts(1))
 }
 
 // aclRefuse drops a bad entry as the original does: the log has the reason.
@@ -208,10 +217,10 @@ func aclRefuse(s *Statement) *Reply {
 	if l := s.Args[0].list(); l.Name == "" && (l.Number < 0 || l.Number >= state.ACLs) {
 		return &Reply{Log: fmt.Sprintf("add_acl: %d outside (0,%d)", l.Number, state.ACLs)}
 	}
-	if s.No || (len(s.Args) == 1 && s.context == InControl) || s.AsksHits() || s.RemovesEntry() {
+	if s.No || (len(s.Args) == 1 && s.Context == InControl) || s.AsksHits() || s.RemovesEntry() {
 		return nil
 	}
-	if _, err := parseEntries(s.texts(1)); err != nil {
+	if _, err := parseEntries(s.ArgTexts(1)); err != nil {
 		return &Reply{Log: err.Error()}
 	}
 	return nil
@@ -231,37 +240,29 @@ func clearLists(statements []Statement) []state.Op {
 	return ops
 }
 
-// listPosition returns the key of an access list in checks.positions.
-func listPosition(l state.List) position {
-	if l.Name != "" {
-		return position{word: "acl " + l.Name}
-	}
-	return position{word: "acl", index: l.Number}
-}
-
 // list checks a reference to an access list. List 0 is the default and may be empty.
-func (c *checks) list(at position, what string, l state.List) {
+func (c *checkRun) list(at position, what string, l state.List) {
 	list := c.View.List(l)
 	c.listExists(at, what, l, "be let in")
 	switch {
 	case l.Name == "" && list == nil:
 		c.warnf(at, "%s %d: there are lists 0 to %d, and those with names", what, l.Number, state.ACLs-1)
 	case l != state.Numbered(0) && list != nil && len(list.Entries) == 0:
-		opens := at.word != "control_acl" && !isClassicList(c.View, l) && !c.broken
+		opens := at.word != "control_acl" && !IsClassicList(c.View, l) && !c.broken
 		c.reportf(opens, at, "access list %v is empty, so it permits everybody: give it an entry, or name list 0", l)
 	}
 }
 
 // listExists reports a reference to a named list that does not exist. nobody completes the message
 // "and nobody would ...".
-func (c *checks) listExists(at position, what string, l state.List, nobody string) {
+func (c *checkRun) listExists(at position, what string, l state.List, nobody string) {
 	if l.Name != "" && c.View.List(l) == nil && !c.broken {
 		c.errorf(at, "%s %v: there is no access list of that name, and nobody would %s", what, l, nobody)
 	}
 }
 
 // lists checks the access lists and the references to them.
-func (c *checks) lists() {
+func (c *checkRun) lists() {
 	for _, s := range c.View.Services {
 		c.list(position{s.Name, "client_acl", 0}, "client_acl", s.ClientACL)
 	}
@@ -275,7 +276,7 @@ func (c *checks) lists() {
 }
 
 // countries checks the countries of a list.
-func (c *checks) countries(l state.List, entries []state.ACLEntry) {
+func (c *checkRun) countries(l state.List, entries []state.ACLEntry) {
 	seen := map[string]bool{}
 	for i := range entries {
 		code := entries[i].Country

@@ -11,7 +11,7 @@ import (
 
 // statementsPerList is how many entries of an access list become statements: as many as a check could
 // report errors for.
-const statementsPerList = maxErrors
+const statementsPerList = MaxErrors
 
 // listReading tracks the entries that the files have added to an access list since they last emptied
 // it.

@@ -46,7 +46,7 @@ var certificatesKeyword = Keyword{
 func checkACMENames(s *Statement) *Error {
 	for i, a := range s.Args {
 		if _, err := state.ParseACMEName(a.Text); err != nil {
-			return &Error{Pos: s.at(i), What: fmt.Sprintf("%s %q: %v", s.Keyword.Name, a.Text, err)}
+			return &Error{Pos: s.ArgPos(i), What: fmt.Sprintf("%s %q: %v", s.Keyword.Name, a.Text, err)}
 		}
 	}
 	return nil
@@ -59,7 +59,7 @@ func setACMENames(o state.Option) func(*Statement, *environment) ([]state.Op, er
 			return nil, nil
 		}
 		var names []string
-		for _, text := range s.texts(0) {
+		for _, text := range s.ArgTexts(0) {
 			if name, _ := state.ParseACMEName(text); !slices.Contains(names, name) { // it was checked
 				names = append(names, name)
 			}
@@ -76,7 +76,7 @@ func acmeSetting(o state.Option, arg, help, want string, valid func(string) bool
 		if len(s.Args) == 0 || valid(s.Args[0].Text) {
 			return nil
 		}
-		return &Error{Pos: s.at(0), What: fmt.Sprintf("%q for %v", s.Args[0].Text, o), Want: want}
+		return &Error{Pos: s.ArgPos(0), What: fmt.Sprintf("%q for %v", s.Args[0].Text, o), Want: want}
 	}
 	return k
 }
@@ -97,7 +97,7 @@ func acmeLines(v *state.View) (all []settingLine) {
 }
 
 // acme reports what keeps a service's certificates from being ordered or kept.
-func (c *checks) acme(s *state.Service) {
+func (c *checkRun) acme(s *state.Service) {
 	at := position{s.Name, "acme", 0}
 	switch n := len(c.View.ACMENames()); {
 	case s.TLS.ACME == "" || s.Listen.Text == "":

@@ -24,7 +24,7 @@ var acmeDNSKeywords = []Keyword{
 			return []state.Op{set(s, state.OptACMEDNS, state.Text(p.String()))}, err
 		},
 		set: func(s *Statement, l *Local) {
-			if p, _ := s.dnsProvider(); p.Program != "" && s.context != InControl && !slices.Contains(l.Programs, p.Program) {
+			if p, _ := s.dnsProvider(); p.Program != "" && s.Context != InControl && !slices.Contains(l.Programs, p.Program) {
 				l.Programs = append(slices.Clip(l.Programs), p.Program)
 			}
 		},
@@ -36,8 +36,8 @@ var acmeDNSKeywords = []Keyword{
 		Args: []Arg{{Name: "DOMAIN ...", Type: TypeWords, public: true}},
 		Help: "use acme_dns only for wildcards and for the names in these domains",
 		check: func(s *Statement) *Error {
-			if i := slices.IndexFunc(s.texts(0), state.IsWildcard); i >= 0 {
-				return &Error{Pos: s.at(i), What: "acme_dns_domains: a domain includes all names below it, so leave out the *"}
+			if i := slices.IndexFunc(s.ArgTexts(0), state.IsWildcard); i >= 0 {
+				return &Error{Pos: s.ArgPos(i), What: "acme_dns_domains: a domain includes all names below it, so leave out the *"}
 			}
 			return checkACMENames(s)
 		},
@@ -49,25 +49,25 @@ var acmeDNSKeywords = []Keyword{
 }
 
 func (s *Statement) dnsProvider() (state.DNSProvider, error) {
-	return state.ParseDNSProvider(strings.Join(s.texts(0), " "))
+	return state.ParseDNSProvider(strings.Join(s.ArgTexts(0), " "))
 }
 
 // checkDNSProvider validates acme_dns. Access to the control port must not allow running programs.
 func checkDNSProvider(s *Statement) *Error {
 	switch p, err := s.dnsProvider(); {
 	case err != nil:
-		return &Error{Pos: s.at(1), What: "acme_dns: " + err.Error()}
+		return &Error{Pos: s.ArgPos(1), What: "acme_dns: " + err.Error()}
 	case p.Program == "":
-	case s.context == InControl:
-		return &Error{Pos: s.at(0), What: "acme_dns exec can only be set in the configuration file: edit it and reload"}
+	case s.Context == InControl:
+		return &Error{Pos: s.ArgPos(0), What: "acme_dns exec can only be set in the configuration file: edit it and reload"}
 	case !filepath.IsAbs(p.Program):
-		return &Error{Pos: s.at(1), What: fmt.Sprintf("acme_dns exec: %q is not the absolute path of a program", p.Program)}
+		return &Error{Pos: s.ArgPos(1), What: fmt.Sprintf("acme_dns exec: %q is not the absolute path of a program", p.Program)}
 	}
 	return nil
 }
 
 // acmeDNS reports the settings of dns-01 that do not fit together.
-func (c *checks) acmeDNS() {
+func (c *checkRun) acmeDNS() {
 	if a := c.View.Global.ACME; a.DNS.Host != "" && a.DNSKeyFile == "" {
 		c.errorf(position{word: "acme_dns"}, "acme_dns rfc2136 needs acme_dns_key_file FILE")
 	}

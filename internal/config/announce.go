@@ -65,9 +65,9 @@ var announceKeyword = asClusterKeyword(Keyword{
 
 // parseAnnounce reads the arguments of s, which has at least one.
 func parseAnnounce(s *Statement) (Announce, *Error) {
-	words := s.texts(0)
+	words := s.ArgTexts(0)
 	fail := func(i int, want, what string, args ...any) (Announce, *Error) {
-		return Announce{}, &Error{Pos: s.at(i), What: fmt.Sprintf(what, args...), Want: want}
+		return Announce{}, &Error{Pos: s.ArgPos(i), What: fmt.Sprintf(what, args...), Want: want}
 	}
 	length, want := 2, ""
 	switch words[0] {
@@ -122,7 +122,7 @@ var anycastKeyword = asClusterKeyword(Keyword{
 			return nil
 		}
 		if _, err := parseAnycast(s.Args[0].Text); err != nil {
-			return &Error{Pos: s.at(0), What: "anycast: " + err.Error()}
+			return &Error{Pos: s.ArgPos(0), What: "anycast: " + err.Error()}
 		}
 		return nil
 	},
@@ -156,6 +156,23 @@ func (m Membership) Virtual() []netip.Addr {
 	return all
 }
 
+// IsVirtual reports whether an address is among those of Virtual.
+func (m Membership) IsVirtual(ip netip.Addr) bool { return slices.Contains(m.Virtual(), ip) }
+
+// BoundAddrs returns the addresses that a listener binds. A bare port stands for every virtual
+// address.
+func (m Membership) BoundAddrs(l state.Listen) []state.Listen {
+	virtual := m.Virtual()
+	if !l.Bare() || len(virtual) == 0 {
+		return []state.Listen{l}
+	}
+	var all []state.Listen
+	for _, ip := range virtual {
+		all = append(all, state.Listen{Text: l.Text, Addr: netip.AddrPortFrom(ip, l.Addr.Port())})
+	}
+	return all
+}
+
 // HasHolder reports whether one node at a time serves: with `vip`, or with an address that only the
 // program of `announce exec` knows.
 func (m Membership) HasHolder() bool { return len(m.VIPs) > 0 || m.Announce.Program != "" }
@@ -169,7 +186,7 @@ func (l *Local) RoutesUntracked() bool {
 
 // announce checks `announce route` and `announce exec`. It refuses the settings that work, or are safe,
 // only with ARP.
-func (c *checks) announce() {
+func (c *checkRun) announce() {
 	l, at := &c.Local, position{word: "announce"}
 	if l.Announce.ByARP() {
 		return
@@ -205,7 +222,7 @@ func (c *checks) announce() {
 }
 
 // anycast checks the addresses that all nodes serve at once.
-func (c *checks) anycast() {
+func (c *checkRun) anycast() {
 	l, first := &c.Local, position{word: "anycast"}
 	if len(l.Anycast) == 0 {
 		return

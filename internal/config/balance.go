@@ -8,7 +8,7 @@ import (
 )
 
 // `balance` and `sticky` store nothing of their own. Each sets all the older options that it stands
-// for, listed in spelledBy, so that an earlier value of one of them cannot silently override it.
+// for, listed in StandsFor, so that an earlier value of one of them cannot silently override it.
 
 var balanceKeyword = Keyword{
 	Name: "balance", Kind: KindReplicated, PerService: true, NotOriginal: true,
@@ -17,8 +17,9 @@ var balanceKeyword = Keyword{
 		{Name: "FORMULA", Type: TypeEnum, Among: slices.Concat(hashes, keySources), Optional: true},
 		{Name: "NAME", Type: TypeText, Optional: true, public: true},
 	},
-	Help:  "how a server is chosen for a client that has none",
-	check: checkBalance, ops: balanceOps, reply: queryReply(balanceOf),
+	Help:      "how a server is chosen for a client that has none",
+	StandsFor: []string{"weighted_roundrobin", "leastconn", "weight", "prio", "hash"},
+	check:     checkBalance, ops: balanceOps, reply: queryReply(balanceOf),
 }
 
 var stickyKeyword = Keyword{
@@ -27,26 +28,21 @@ var stickyKeyword = Keyword{
 		{Name: "MODE", Type: TypeEnum, Among: []string{"address", "off", "cookie"}},
 		{Name: "NAME", Type: TypeText, Optional: true, public: true},
 	},
-	Help:  "keep a client on its server by its address, by pen's own cookie NAME, or not at all",
-	check: checkSticky, ops: stickyOps, reply: queryReply(stickyOf),
-}
-
-// spelledBy lists the keywords that balance and sticky stand for.
-var spelledBy = map[string][]string{
-	"balance": {"weighted_roundrobin", "leastconn", "weight", "prio", "hash"},
-	"sticky":  {"roundrobin", "cookie"},
+	Help:      "keep a client on its server by its address, by pen's own cookie NAME, or not at all",
+	StandsFor: []string{"roundrobin", "cookie"},
+	check:     checkSticky, ops: stickyOps, reply: queryReply(stickyOf),
 }
 
 func checkBalance(s *Statement) *Error {
 	key := keyOf(s)
 	switch {
 	case len(s.Args) > 1 && s.Args[0].Text != "hash":
-		return &Error{Pos: s.at(1), What: s.Args[1].Text + " is only for balance hash", Want: "the end of the line"}
+		return &Error{Pos: s.ArgPos(1), What: s.Args[1].Text + " is only for balance hash", Want: "the end of the line"}
 	case key == "" && len(s.Args) > 2:
-		return &Error{Pos: s.at(2), What: "only balance hash query and header take a name", Want: "the end of the line"}
+		return &Error{Pos: s.ArgPos(2), What: "only balance hash query and header take a name", Want: "the end of the line"}
 	}
 	if _, err := state.ParseHashKey(key); err != nil {
-		return &Error{Pos: s.at(len(s.Args) - 1), What: "balance hash: " + err.Error()}
+		return &Error{Pos: s.ArgPos(len(s.Args) - 1), What: "balance hash: " + err.Error()}
 	}
 	return nil
 }
@@ -54,13 +50,13 @@ func checkBalance(s *Statement) *Error {
 func checkSticky(s *Statement) *Error {
 	switch cookie := len(s.Args) > 0 && s.Args[0].Text == "cookie"; {
 	case cookie && len(s.Args) == 1:
-		return &Error{Pos: s.at(0), What: "sticky cookie without a value", Want: "the name of the cookie"}
+		return &Error{Pos: s.ArgPos(0), What: "sticky cookie without a value", Want: "the name of the cookie"}
 	case cookie:
 		if err := state.CheckCookieName(s.Args[1].Text); err != nil {
-			return &Error{Pos: s.at(1), What: "sticky cookie: " + err.Error()}
+			return &Error{Pos: s.ArgPos(1), What: "sticky cookie: " + err.Error()}
 		}
 	case len(s.Args) > 1:
-		return &Error{Pos: s.at(1), What: "only sticky cookie takes a name", Want: "the end of the line"}
+		return &Error{Pos: s.ArgPos(1), What: "only sticky cookie takes a name", Want: "the end of the line"}
 	}
 	return nil
 }
@@ -98,7 +94,7 @@ func stickyOps(s *Statement, e *environment) ([]state.Op, error) {
 	}
 	ops := []state.Op{
 		set(s, state.OptRoundRobin, state.Bool(s.Args[0].Text == "off")),
-		set(s, state.OptCookie, state.Text(strings.Join(s.texts(1), ""))),
+		set(s, state.OptCookie, state.Text(strings.Join(s.ArgTexts(1), ""))),
 	}
 	if e.draft.service(s.Service).turns == state.WeightedOn {
 		ops = append(ops, set(s, state.OptWeightedRoundRobin, state.Int(int(state.WeightedSticky))))

@@ -15,7 +15,7 @@ func keyOf(s *Statement) string {
 	if len(s.Args) < 2 || !slices.Contains(keySources, s.Args[1].Text) {
 		return ""
 	}
-	return strings.Join(s.texts(1), " ")
+	return strings.Join(s.ArgTexts(1), " ")
 }
 
 // hashKeyOps returns the operation that sets or clears the hash key. The option needs a state level, so
@@ -29,19 +29,19 @@ func hashKeyOps(s *Statement, e *environment, key string) []state.Op {
 
 // idleBesideKey warns about stickiness lines in a service that hashes a request key, where they have no
 // effect. Lines of `defaults` are exempt, since they may be meant for other services.
-func (c *checks) idleBesideKey(statements []Statement) {
+func (c *checkRun) idleBesideKey(statements []Statement) {
 	for i := range statements {
 		line := &statements[i]
 		s := c.View.Service(line.Service)
-		if s != nil && s.HashesKey() && !line.inherited && asksForStickiness(line) {
-			c.idlef(line.subject(), "%s has no effect beside balance %s, which remembers nothing", line.Keyword.Name, balanceOf(&s.Settings))
+		if s != nil && s.HashesKey() && !line.Inherited && asksForStickiness(line) {
+			c.idlef(positionOf(line), "%s has no effect beside balance hash %v, which remembers nothing", line.Keyword.Name, s.HashKey)
 		}
 	}
 }
 
 // unlikelyKey warns of a key that no request is likely to have: one that is written as in nginx's files,
 // or a header that pen drops.
-func (c *checks) unlikelyKey(s *state.Service) {
+func (c *checkRun) unlikelyKey(s *state.Service) {
 	name := s.HashKey.Name
 	at := position{s.Name, "balance", 0}
 	const consequence = "requests without a key of exactly this name are hashed by the client's address"
@@ -51,7 +51,7 @@ func (c *checks) unlikelyKey(s *state.Service) {
 		c.warnf(at, "the key %s begins with $, but pen has no variables: %s", name, consequence)
 	case strings.HasSuffix(name, ";"):
 		c.warnf(at, "the ; is part of the key %q: %s", name, consequence)
-	case s.HashKey.Source == state.KeyInHeader && dropsHeader(s, name) && !slices.Contains(ownForwardingHeaders, headerKey(name)):
+	case s.HashKey.Source == state.KeyInHeader && DropsHeader(s, name) && !slices.Contains(ownForwardingHeaders, HeaderKey(name)):
 		c.warnf(at, "%s is dropped unless http_forwarded is append, keep or off: %s", name, consequence)
 	}
 }

@@ -42,7 +42,7 @@ func (s *Statement) BanPrefix() netip.Prefix {
 }
 
 func checkBan(s *Statement) *Error {
-	err := &Error{Pos: s.at(0), What: fmt.Sprintf("%q for %s", s.Args[0].Text, s.Keyword.Name)}
+	err := &Error{Pos: s.ArgPos(0), What: fmt.Sprintf("%q for %s", s.Args[0].Text, s.Keyword.Name)}
 	switch p := s.BanPrefix(); {
 	case s.Service != state.DefaultService:
 		err.What = s.Keyword.Name + " applies to all services: leave out `service " + s.Service + "`, or use client_acl"

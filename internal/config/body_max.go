@@ -7,7 +7,7 @@ var bodyMaxKeyword = parsedKeyword(state.OptBodyMax, true, "answer with 413 if a
 
 // largerBodyMax warns of a route's target that raises or removes body_max in vain, because the limit of
 // the listening service s still applies.
-func (c *checks) largerBodyMax(s *state.Service) {
+func (c *checkRun) largerBodyMax(s *state.Service) {
 	if s.HTTP.BodyMax == 0 || s.Listen.Text == "" || c.broken {
 		return
 	}

@@ -34,9 +34,10 @@ type Finding struct {
 	ClosingRoute string `json:"-"`
 	// Further counts the other lines that have this fault and no finding of their own. One more is a new fault.
 	Further int `json:"-"`
+	// OfServers marks a finding about settings that do not fit the servers of their service.
+	OfServers bool `json:"-"`
 
-	ofServers bool   // see checks.mismatchf
-	line      string // see Error.line
+	line string // see Error.line
 }
 
 // The severities. With an error pen does not start, but see Finding.Strict.
@@ -80,14 +81,14 @@ func (c Checker) Check(ctx context.Context, line *CommandLine) Report {
 		start, err := ParseStart(line.Local.File)
 		file = start.Statements
 		if errs, ok := errors.AsType[Errors](err); ok {
-			report.add(errs)
+			report = append(report, errs.Findings()...)
 		}
-		report.add(start.Warnings)
+		report = append(report, start.Warnings.Findings()...)
 	}
 	if IsSiteFile(line.Local.File) {
 		report = append(report, localLinesIn(file)...)
 	}
-	report.add(line.Warnings)
+	report = append(report, line.Warnings.Findings()...)
 	report = append(report, line.Conflicts(file)...)
 	statements := line.With(file)
 	if line.Offline {
@@ -96,11 +97,11 @@ func (c Checker) Check(ctx context.Context, line *CommandLine) Report {
 		c.Resolve = func(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("not looked up") }
 	}
 	planner := Planner{Resolve: c.Resolve, ResolveTimeout: c.ResolveTimeout, Now: time.Now(), Local: line.Local, AllowUnresolved: line.Offline || c.Starting}
-	plan, errs := planner.plan(ctx, statements)
+	plan, errs := planner.PlanPartly(ctx, statements)
 	if !line.Offline && !c.Starting {
 		adviseOfRefreshedNames(errs, plan.Unresolved)
 	}
-	report.add(errs)
+	report = append(report, errs.Findings()...)
 	report = append(report, c.examine(plan, statements, !report.OK())...)
 	if c.Starting {
 		return report.AtStart(&plan.Local)
@@ -114,20 +115,22 @@ func (c Checker) Examine(plan *Plan, statements []Statement) Report {
 }
 
 func (c Checker) examine(plan *Plan, statements []Statement, broken bool) Report {
-	a := checks{Checker: c, Plan: plan, positions: positionsOf(statements, plan.View), broken: broken}
+	a := checkRun{Checker: c, Plan: plan, positions: positionsOf(statements, plan.View), broken: broken}
 	a.classic = areClassic(statements)
 	a.saved = savedFiles(statements)
 	a.run(statements)
-	a.findings.noteLines(statements)
+	a.findings.AttachLines(statements)
 	return a.findings
 }
 
-func (r *Report) add(errs Errors) {
-	for _, e := range errs {
-		*r = append(*r, Finding{
-			File: e.File, Line: e.Line, Column: e.Column, Severity: SeverityError, What: e.What, Expected: e.Want, Hint: e.Hint,
+// Findings returns the errors as a report.
+func (e Errors) Findings() (r Report) {
+	for _, one := range e {
+		r = append(r, Finding{
+			File: one.File, Line: one.Line, Column: one.Column, Severity: SeverityError, What: one.What, Expected: one.Want, Hint: one.Hint,
 		})
 	}
+	return r
 }
 
 // OK reports whether there is no error; warnings may be there.
@@ -225,11 +228,4 @@ type Problem struct {
 	Err     error
 	Warning bool // does not prevent a start
 	Strict  bool // see Finding.Strict
-}
-
-func (p *Problem) severity() string {
-	if p.Warning {
-		return SeverityWarning
-	}
-	return SeverityError
 }

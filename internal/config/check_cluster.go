@@ -9,7 +9,7 @@ import (
 )
 
 // cluster checks what the configuration says of a cluster.
-func (c *checks) cluster() {
+func (c *checkRun) cluster() {
 	l := &c.Local
 	if !l.Clustered() {
 		c.notClustered()
@@ -26,8 +26,8 @@ func (c *checks) cluster() {
 }
 
 // notClustered reports cluster keywords that are used without `cluster`.
-func (c *checks) notClustered() {
-	for _, k := range slices.Concat(clusterKeywords, trackKeywords) {
+func (c *checkRun) notClustered() {
+	for _, k := range ClusterKeywords() {
 		name := k.Name
 		if _, explicit := c.positions[position{word: name}]; explicit && name != "cluster" && !c.broken {
 			c.errorf(position{word: name}, "%s: only in a cluster: name it with `cluster NAME`", name)
@@ -36,7 +36,7 @@ func (c *checks) notClustered() {
 }
 
 // clusterBasics reports a missing key or peer list.
-func (c *checks) clusterBasics() {
+func (c *checkRun) clusterBasics() {
 	at := position{word: "cluster"}
 	if c.broken {
 		return // the missing setting may be on a line that did not parse
@@ -50,7 +50,7 @@ func (c *checks) clusterBasics() {
 }
 
 // vips checks the virtual addresses one by one.
-func (c *checks) vips() {
+func (c *checkRun) vips() {
 	seen := map[netip.Addr]bool{}
 	for i, v := range c.Local.VIPs {
 		at, ip := position{"", "vip", i}, v.Prefix.Addr()
@@ -68,7 +68,7 @@ func (c *checks) vips() {
 }
 
 // peers checks the peer list as a whole.
-func (c *checks) peers() {
+func (c *checkRun) peers() {
 	at, l := position{word: "peers"}, &c.Local
 	if l.Self.IsValid() && !slices.ContainsFunc(l.Peers, func(p Peer) bool { return p.Addr == l.Self }) {
 		c.errorf(position{word: "self"}, "self %s is not among the peers", Peer{Addr: l.Self})
@@ -97,53 +97,18 @@ func (c *checks) peers() {
 	c.gateways()
 }
 
-// boundAddrs returns the addresses that a listener binds. A bare port stands for every virtual
-// address.
-func (c *checks) boundAddrs(l state.Listen) []state.Listen {
-	virtual := c.Local.Virtual()
-	if !l.Bare() || len(virtual) == 0 {
-		return []state.Listen{l}
-	}
-	var all []state.Listen
-	for _, ip := range virtual {
-		all = append(all, state.Listen{Text: l.Text, Addr: netip.AddrPortFrom(ip, l.Addr.Port())})
-	}
-	return all
-}
-
 // listenersConflict reports whether any bound addresses of two listeners conflict.
-func (c *checks) listenersConflict(one, other state.Listen) bool {
-	for _, l := range c.boundAddrs(one) {
-		if slices.ContainsFunc(c.boundAddrs(other), func(m state.Listen) bool { return addrsConflict(l, m) }) {
+func (c *checkRun) listenersConflict(one, other state.Listen) bool {
+	for _, l := range c.Local.BoundAddrs(one) {
+		if slices.ContainsFunc(c.Local.BoundAddrs(other), func(m state.Listen) bool { return addrsConflict(l, m) }) {
 			return true
 		}
 	}
 	return false
 }
 
-// isVIP reports whether an address is virtual.
-func (c *checks) isVIP(ip netip.Addr) bool {
-	return slices.Contains(c.Local.Virtual(), ip)
-}
-
-// isOwnListener reports whether the server is the listener l, on this node or on a peer with the
-// same configuration. here may be nil.
-func (c *checks) isOwnListener(server *state.Server, l state.Listen, here *Machine) bool {
-	if slices.ContainsFunc(c.boundAddrs(l), func(l state.Listen) bool { return serverIsListener(server, l, here) }) {
-		return true
-	}
-	ip, everywhere := server.IP, l.Addr.Addr()
-	if server.Path() ||
-		(l.Bare() && len(c.Local.Virtual()) > 0) ||
-		server.Port != l.Addr.Port() ||
-		!covers(everywhere, ip) {
-		return false
-	}
-	return c.isVIP(ip) || slices.ContainsFunc(c.Local.Peers, func(p Peer) bool { return p.Addr.Addr() == ip })
-}
-
 // port reports a listener on the cluster port.
-func (c *checks) port(at position, named string, l state.Listen) {
+func (c *checkRun) port(at position, named string, l state.Listen) {
 	if !c.Local.Clustered() || l.Path() != "" {
 		return
 	}
@@ -156,22 +121,22 @@ func (c *checks) port(at position, named string, l state.Listen) {
 }
 
 // onlyLinkLocal warns about a listener that has no address to which it could be bound.
-func (c *checks) onlyLinkLocal(at position, l state.Listen) {
+func (c *checkRun) onlyLinkLocal(at position, l state.Listen) {
 	canBind := func(b state.Listen) bool { return !inet.NeedsZone(b.Addr.Addr()) }
-	if s := c.View.Service(at.service); s != nil && !Direct(s) && !slices.ContainsFunc(c.boundAddrs(l), canBind) {
+	if s := c.View.Service(at.service); s != nil && !Direct(s) && !slices.ContainsFunc(c.Local.BoundAddrs(l), canBind) {
 		c.warnf(at, "pen cannot listen on a link-local address alone: write listen :::%d", l.Addr.Port())
 	}
 }
 
 // notVirtual warns about a listener that does not move with the virtual addresses.
-func (c *checks) notVirtual(at position, l state.Listen) {
+func (c *checkRun) notVirtual(at position, l state.Listen) {
 	ip := l.Addr.Addr()
 	if len(c.Local.VIPs) == 0 ||
 		!c.Local.Clustered() ||
 		l.Path() != "" ||
 		l.Bare() ||
 		ip.IsUnspecified() ||
-		c.isVIP(ip) {
+		c.Local.IsVirtual(ip) {
 		return
 	}
 	if s := c.View.Service(at.service); s != nil && s.ServeStandby && ip.IsLoopback() {

@@ -19,39 +19,39 @@ func (s *Statement) Judge(before *state.View, c state.Command, local *Local) Rep
 	found := slices.DeleteFunc(now.findings.LenientFor(last.findings), func(f Finding) bool {
 		isKnown := slices.ContainsFunc(last.findings, func(known Finding) bool { return known.What == f.What })
 		isAdded := f.Strict && f.Severity == SeverityError
-		return !isAdded && (isKnown || (!f.Idle && !f.ofServers))
+		return !isAdded && (isKnown || (!f.Idle && !f.OfServers))
 	})
-	if s.prepares(now) {
+	if prepares(s, now) {
 		for i := range found {
 			if found[i].Idle {
 				found[i].Severity = SeverityWarning
 			}
 		}
 	}
-	found = append(found, s.sideEffects(last, now)...)
-	if s.opensList(before, after) {
+	found = append(found, sideEffects(s, last, now)...)
+	if opensList(s, before, after) {
 		what := fmt.Sprintf("after this command, access list %v would admit every client that no entry matches: "+
 			"first end it with `acl %[1]v deny all` or `acl %[1]v permit all`, and then remove the entry", s.List())
 		found = append(found, now.finding(true, Pos{}, what))
 	}
-	if s.addsHiddenPermit(before) {
+	if addsHiddenPermit(s, before) {
 		what := fmt.Sprintf("that permit would never match, since it lies within an earlier deny of access list %v: "+
 			"put it above that deny in the file, or remove the deny", s.List())
 		found = append(found, now.finding(true, Pos{}, what))
 	}
-	if s.addsDenyToException(before, after) {
+	if addsDenyToException(s, before, after) {
 		found = append(found, now.finding(true, Pos{}, fmt.Sprintf(hiddenDeny, s.List())))
 	}
-	isClassic := s.isClassic() && (len(after.Services) == 1 || s.Keyword.Name == "timeout")
+	isClassic := s.IsClassic() && (len(after.Services) == 1 || s.Keyword.Name == "timeout")
 	addsService := len(after.Services) > len(before.Services) // that changes nothing for the clients of the others
-	if isClassic || addsService || s.isEmergency() {
+	if isClassic || addsService || isEmergency(s) {
 		return found.Lenient()
 	}
 	return found
 }
 
-func examineState(v *state.View, local *Local, statements []Statement) *checks {
-	c := &checks{Plan: &Plan{View: v, Local: *local}, positions: positionsOf(statements, v), files: withDeclinedLimits(local.Mentioned, v)}
+func examineState(v *state.View, local *Local, statements []Statement) *checkRun {
+	c := &checkRun{Plan: &Plan{View: v, Local: *local}, positions: positionsOf(statements, v), files: local.Mentioned, declined: declinedLimits(v)}
 	c.run(statements)
 	return c
 }
@@ -73,8 +73,8 @@ var preparations = []string{
 
 // prepares reports whether a command may come before the one that makes it act. Commands come one at a
 // time, so the safe order sets a service up before it gets clients.
-func (s *Statement) prepares(c *checks) bool {
-	own := setting{serviceOr(c.View, s.Service), s.Keyword.Name, c}
+func prepares(s *Statement, c *checkRun) bool {
+	own := setting{ServiceOrEmpty(c.View, s.Service), s.Keyword.Name, c}
 	if s.Keyword.Name == "ssl_servers_ca_file" && own.ServerTLS.Mode != state.ServerTLSOff {
 		return true // between `ssl_servers insecure` and `verify`
 	}
@@ -85,22 +85,21 @@ func (s *Statement) prepares(c *checks) bool {
 }
 
 // addsHiddenPermit reports whether a command appends a permit that cannot match to a list in use.
-func (s *Statement) addsHiddenPermit(v *state.View) bool {
+func addsHiddenPermit(s *Statement, v *state.View) bool {
 	if s.Keyword.Name != "acl" || s.No || len(s.Args) == 1 || s.AsksHits() || s.RemovesEntry() {
 		return false
 	}
 	list := v.List(s.List())
-	if list == nil || !v.IsOpenable(s.List()) || isClassicList(v, s.List()) {
+	if list == nil || !v.IsOpenable(s.List()) || IsClassicList(v, s.List()) {
 		return false
 	}
-	added, _ := parseEntries(s.texts(1)) // the command's operations were made from them
-	return slices.ContainsFunc(added, list.HidesPermit)
+	return slices.ContainsFunc(s.AddedEntries(), list.HidesPermit)
 }
 
 // addsDenyToException reports whether a command adds a deny that cannot match to a block list in use. Such
 // a list may have others, see checks.hiddenDenies.
-func (s *Statement) addsDenyToException(before, after *state.View) bool {
-	if s.Keyword.Name != "acl" || !after.IsOpenable(s.List()) || isClassicList(after, s.List()) {
+func addsDenyToException(s *Statement, before, after *state.View) bool {
+	if s.Keyword.Name != "acl" || !after.IsOpenable(s.List()) || IsClassicList(after, s.List()) {
 		return false
 	}
 	was, now := before.List(s.List()), after.List(s.List())
@@ -108,22 +107,22 @@ func (s *Statement) addsDenyToException(before, after *state.View) bool {
 }
 
 // isEmergency reports whether a command takes a server or its check out, which must always work.
-func (s *Statement) isEmergency() bool {
+func isEmergency(s *Statement) bool {
 	return s.No && slices.Contains([]string{"server", "discover", "health"}, s.Keyword.Name)
 }
 
 // sideEffects returns a finding for each other setting that clients meet without its effect after a
 // command, and did not before. For an access or TLS setting the finding is strict.
-func (s *Statement) sideEffects(last, now *checks) (all Report) {
+func sideEffects(s *Statement, last, now *checkRun) (all Report) {
 	for _, service := range now.View.Services {
-		for _, k := range table {
+		for _, k := range keywords() {
 			after := setting{service, k.Name, now}
 			isOwn := k.Name == s.Keyword.Name && service.Name == s.Service
-			if isOwn || !k.PerService || isImplied(k.Name) || !after.isSet() {
+			if isOwn || !k.PerService || HasImpliedLine(k.Name) || !after.isSet() {
 				continue
 			}
 			why := after.whyIdleForClients()
-			before := setting{serviceOr(last.View, service.Name), k.Name, last}
+			before := setting{ServiceOrEmpty(last.View, service.Name), k.Name, last}
 			if why == "" || !before.isSet() || before.whyIdleForClients() != "" {
 				continue
 			}
@@ -133,7 +132,7 @@ func (s *Statement) sideEffects(last, now *checks) (all Report) {
 			// A target's CAs cannot be removed before its ssl_client_certificate.
 			isLeftOver := isCAKeyword(k.Name) && s.Keyword.Name == "ssl_client_certificate" && service.Name == s.Service
 			strict := declarations[k.Name].guards && k.Name != "ssl_key" && !isLeftOver
-			what := "after this command, " + inService(service.Name, k.Name+" "+why)
+			what := "after this command, " + InService(service.Name, k.Name+" "+why)
 			if strict {
 				what += "; remove that setting first, or change both in a file"
 			}

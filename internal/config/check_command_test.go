@@ -195,7 +195,7 @@ func TestATargetDeclinesItsEntrysLimitByCommandAndInConfig(t *testing.T) {
 		t.Fatal("the limit is refused after its target has declined it")
 	}
 	var text strings.Builder
-	if err := WriteBrief(&text, machine.View(), Local{}); err != nil {
+	if err := WriteBrief(&text, machine.View(), Local{}, CommentOutIdle); err != nil {
 		t.Fatal(err)
 	}
 	if _, found := findingsOf(t, Checker{}, text.String()); !found.OK() || strings.Count(text.String(), "no client_conn_max") != 1 {
@@ -207,7 +207,7 @@ func TestConfigPrintsThatATargetDeclinesConnMax(t *testing.T) {
 	p := planOf(t, "service a; listen 80; http; conn_max 9; route a.test b; service b; conn_max auto; server a 10.0.0.2:80")
 	for _, l := range []Local{{}, p.Local} {
 		var text strings.Builder
-		if err := WriteBrief(&text, p.View, l); err != nil {
+		if err := WriteBrief(&text, p.View, l, CommentOutIdle); err != nil {
 			t.Fatal(err)
 		}
 		if _, found := findingsOf(t, Checker{}, text.String()); !found.OK() {

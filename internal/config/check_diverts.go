@@ -8,7 +8,7 @@ import (
 )
 
 // diverts reports the `divert` lines of s that cannot act, or whose target cannot serve the request.
-func (c *checks) diverts(s *state.Service) {
+func (c *checkRun) diverts(s *state.Service) {
 	for i, d := range s.Diverts {
 		at := position{s.Name, "divert " + d.Key(), 0}
 		switch to := c.View.Service(d.To); {
@@ -16,7 +16,7 @@ func (c *checks) diverts(s *state.Service) {
 			c.errorf(at, "%s: unknown service %s", at.word, d.To)
 		case s.Listen.Text == "" || !s.HTTP.Heads:
 			c.errorf(at, "%s needs listen and http in its own service: a service behind a route cannot divert", at.word)
-		case !connects(s) || !connects(to):
+		case !ConnectsPerClient(s) || !ConnectsPerClient(to):
 			c.errorf(at, "%s: requests are diverted between services of TCP, without dsr_if and dummy", at.word)
 		default:
 			c.routeTarget(at, "", s, to)
@@ -33,7 +33,7 @@ func (c *checks) diverts(s *state.Service) {
 
 // routesSkipDivert reports the requests that reach the servers by a route, and so are not diverted. That is
 // a fault if the target would have restricted them.
-func (c *checks) routesSkipDivert(at position, from, to *state.Service) {
+func (c *checkRun) routesSkipDivert(at position, from, to *state.Service) {
 	if entries := c.entriesOf[from.Name]; len(entries) > 0 {
 		c.reportf(c.restrictsMore(to, from), at, "%s has no effect on the requests that service %s sends here, since a request moves only once: "+
 			"give that service its own servers and this line, or restrict this service", at.word, entries[0].Name)
@@ -62,7 +62,7 @@ func shareServer(a, b *state.Service) bool {
 }
 
 // divertCondition refuses a header whose value an operator would take for that of pen, or of a gateway.
-func (c *checks) divertCondition(at position, condition state.Condition, from, to *state.Service) {
+func (c *checkRun) divertCondition(at position, condition state.Condition, from, to *state.Service) {
 	for _, r := range slices.Concat(from.Restrictions, to.Restrictions) {
 		if slices.ContainsFunc(r.Reserved(), condition.IsAbout) {
 			c.errorf(at, "%s: auth forward reserves %s, and divert would see only what the client has sent: test another header", at.word, condition.Header)
@@ -70,7 +70,7 @@ func (c *checks) divertCondition(at position, condition state.Condition, from, t
 		}
 	}
 	switch name := condition.Header; {
-	case dropsHeader(from, name):
+	case DropsHeader(from, name):
 		c.refusef(at, "%s can never match, since a client's %s is dropped: test another header, or write `http_forwarded append` behind a trusted proxy", at.word, name)
 	case hasRequestRule(from, name, state.HeaderSet, state.HeaderAdd) && !condition.IsAbout("Host"):
 		c.refusef(at, "%s: this service sets %s, and divert would see only what the client has sent: test another header", at.word, name)
@@ -79,7 +79,7 @@ func (c *checks) divertCondition(at position, condition state.Condition, from, t
 
 // headerPhrase warns of a text that reads like the list of `method`. Credentials have two words. line is how the
 // message names the line.
-func (c *checks) headerPhrase(at position, line string, condition state.Condition, remedy string) {
+func (c *checkRun) headerPhrase(at position, line string, condition state.Condition, remedy string) {
 	words := strings.Fields(condition.Text)
 	isPunctuated := strings.ContainsAny(condition.Text, ",;:=()")
 	if len(words) > 1 && !isPunctuated && !strings.HasSuffix(strings.ToLower(condition.Header), "authorization") {
@@ -88,7 +88,7 @@ func (c *checks) headerPhrase(at position, line string, condition state.Conditio
 }
 
 // coveredDivert reports a line whose requests are all taken by an earlier one.
-func (c *checks) coveredDivert(at position, d state.Divert, earlier state.Diverts) {
+func (c *checkRun) coveredDivert(at position, d state.Divert, earlier state.Diverts) {
 	if i := slices.IndexFunc(earlier, func(first state.Divert) bool { return first.Covers(d.Condition) }); i >= 0 {
 		c.refusef(at, "%s can never match, since `%v` takes its requests: put it above that line", at.word, earlier[i])
 	}
@@ -96,7 +96,7 @@ func (c *checks) coveredDivert(at position, d state.Divert, earlier state.Divert
 
 // divertedCookie refuses a target whose cookie would replace that of the listening service, or that of
 // the target of an earlier line. All of them answer for the same names and paths.
-func (c *checks) divertedCookie(at position, to, from *state.Service, earlier state.Diverts) {
+func (c *checkRun) divertedCookie(at position, to, from *state.Service, earlier state.Diverts) {
 	others := []*state.Service{from}
 	for _, d := range earlier {
 		others = append(others, c.View.Service(d.To))
@@ -112,7 +112,7 @@ func (c *checks) divertedCookie(at position, to, from *state.Service, earlier st
 
 // divertedWithoutPrefix reports a target that a route confines to the paths below a prefix. That is a fault
 // unless the target has `path` or `auth` lines, which may close the other paths.
-func (c *checks) divertedWithoutPrefix(at position, to *state.Service) {
+func (c *checkRun) divertedWithoutPrefix(at position, to *state.Service) {
 	for _, from := range c.View.Services {
 		for _, pattern := range from.Routes.Patterns() {
 			if r := from.Routes[pattern]; r.To == to.Name && r.Prefix != "" {
@@ -126,7 +126,7 @@ func (c *checks) divertedWithoutPrefix(at position, to *state.Service) {
 
 // divertSkipsRoutes is skippedRoutes for a `divert` line, which acts like a route for all names and
 // paths.
-func (c *checks) divertSkipsRoutes(at position, from, to *state.Service) {
+func (c *checkRun) divertSkipsRoutes(at position, from, to *state.Service) {
 	if !hasOwnRoutes(to, from) {
 		return
 	}

@@ -26,7 +26,7 @@ var protectingHeaders = []string{
 var misspeltProtection = regexp.MustCompile(`^["']| always;?$`)
 
 // freeTexts refuses the bodies and header values of s that were hardly meant as text.
-func (c *checks) freeTexts(s *state.Service) {
+func (c *checkRun) freeTexts(s *state.Service) {
 	c.conditionAsText(position{s.Name, "respond", 0}, s.HTTP.RespondBody)
 	for _, rule := range s.Headers {
 		at := position{s.Name, "header " + rule.Header(), 0}
@@ -37,7 +37,7 @@ func (c *checks) freeTexts(s *state.Service) {
 	}
 }
 
-func (c *checks) conditionAsText(at position, text string) {
+func (c *checkRun) conditionAsText(at position, text string) {
 	if found := finalCondition.FindStringSubmatch(text); found != nil {
 		c.refuseWordsf(at, "%s takes no condition, so `%s` would be sent as text, whoever the client is: use path, route or divert; "+
 			"if it is text, write that word with a capital letter", at.word, found[1])
@@ -53,6 +53,6 @@ func spoilsProtection(rule state.HeaderRule) bool {
 
 // refuseWordsf is refusef for a mistake in a line's own words. It also applies to an idle line, since a
 // command can put that into effect without repeating it.
-func (c *checks) refuseWordsf(at position, what string, args ...any) {
-	c.findings = append(c.findings, c.finding(true, c.positions[at], inService(at.service, fmt.Sprintf(what, args...))))
+func (c *checkRun) refuseWordsf(at position, what string, args ...any) {
+	c.findings = append(c.findings, c.finding(true, c.positions[at], InService(at.service, fmt.Sprintf(what, args...))))
 }

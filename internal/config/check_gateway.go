@@ -7,13 +7,13 @@ import (
 )
 
 // gateways refuses a gateway of a pair that stops answering when a node fails.
-func (c *checks) gateways() {
+func (c *checkRun) gateways() {
 	if !c.Local.Fallback() {
 		return
 	}
 	for word := range strings.FieldsSeq(c.Local.Gateway) {
 		ip, _ := netip.ParseAddr(word) // auto and none match no address
-		if c.isVIP(ip) || slices.ContainsFunc(c.Local.Peers, func(p Peer) bool { return p.Addr.Addr() == ip }) {
+		if c.Local.IsVirtual(ip) || slices.ContainsFunc(c.Local.Peers, func(p Peer) bool { return p.Addr.Addr() == ip }) {
 			c.refusef(position{word: "gateway"}, "gateway %s fails together with a node, so the other could not take over: name a third machine", word)
 		}
 	}

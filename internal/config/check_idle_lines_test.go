@@ -235,7 +235,7 @@ func TestASiteFileNeedsNoLinesOfTheNode(t *testing.T) {
 func TestTheOutputOfConfigPassesTheCheck(t *testing.T) {
 	p := planOf(t, "defaults; health tcp; health_rise 3; service plain; listen 80; http; redirect https; service site; listen 81; server a 10.0.0.1:80")
 	var text strings.Builder
-	if err := WriteBrief(&text, p.View, p.Local); err != nil {
+	if err := WriteBrief(&text, p.View, p.Local, CommentOutIdle); err != nil {
 		t.Fatal(err)
 	}
 	got, _ := findingsOf(t, Checker{}, text.String())
@@ -264,7 +264,7 @@ func TestRoutesOfDefaultsAreNotComparedWithEachOther(t *testing.T) {
 		fmt.Fprintf(&text, "service s%d; listen %d; server a 10.0.0.1:80; ", i, 8000+i)
 	}
 	p := planOf(t, text.String())
-	c := &checks{Plan: p}
+	c := &checkRun{Plan: p}
 	from, to := p.View.Service("s9"), p.View.Service("s0")
 	var skip *skippedRoute
 	allocations := testing.AllocsPerRun(1, func() { skip = c.worstSkip(from, c.routesTo(from, to), to) })

@@ -60,7 +60,7 @@ func (s *setting) readsRequests(from *state.Service) bool {
 }
 
 // passingRoute reports a `passthrough` or `@nontls` route whose target cannot take unopened clients.
-func (c *checks) passingRoute(at position, from, to *state.Service) {
+func (c *checkRun) passingRoute(at position, from, to *state.Service) {
 	switch {
 	case to.TLS.Enabled() || to.HTTP.Heads || to.ServerTLS.Mode != state.ServerTLSOff:
 		c.errorf(at, "%s passes its clients on unopened, so service %s cannot have http, ssl_certificate or ssl_servers", at.word, to.Name)
@@ -74,7 +74,7 @@ func (c *checks) passingRoute(at position, from, to *state.Service) {
 }
 
 // decryptedWay refuses a way from a listener that ends TLS to servers that get TLS by a route of SNI.
-func (c *checks) decryptedWay(at position, from, to *state.Service) {
+func (c *checkRun) decryptedWay(at position, from, to *state.Service) {
 	if from.TLS.Enabled() && c.ways.bySNI[to.Name] {
 		c.refusef(at, "%s would send plain text to service %s, whose servers get unopened TLS by another route: "+
 			"route a whole name there with passthrough, or use a second service with ssl_servers", at.word, to.Name)
@@ -86,7 +86,7 @@ func redirectsToHTTPS(from, to *state.Service) bool {
 }
 
 // passthrough reports the restrictions and routes of s that would miss its unopened clients.
-func (c *checks) passthrough(s *state.Service) {
+func (c *checkRun) passthrough(s *state.Service) {
 	if !s.TLS.Enabled() || !s.Routes.HasUnopened() {
 		return
 	}
@@ -114,7 +114,7 @@ func openedOnly(s *state.Service) (words []string) {
 	return words
 }
 
-func (c *checks) pathBelowPassthrough(at position, name, passing string) {
+func (c *checkRun) pathBelowPassthrough(at position, name, passing string) {
 	if name == passing {
 		c.errorf(at, "%s can never match, since route %s has passthrough: keep one", at.word, passing)
 	} else {
@@ -124,7 +124,7 @@ func (c *checks) pathBelowPassthrough(at position, name, passing string) {
 
 // wholeNameRoute returns the route that a handshake finds for the hosts of a pattern's name; the zero value
 // if there is none. Routes for only some of these hosts do not count.
-func (c *checks) wholeNameRoute(s *state.Service, name string) (best parsedRoute) {
+func (c *checkRun) wholeNameRoute(s *state.Service, name string) (best parsedRoute) {
 	if r, found := s.Routes[name]; found {
 		return parsedRoute{Route: r, pattern: name, name: name}
 	}

@@ -19,7 +19,7 @@ func CanProbeServers(s *state.Service) (word string, ok bool) {
 
 // reachability warns about services for which a holder that is cut off from the servers keeps the
 // address.
-func (c *checks) reachability(s *state.Service) {
+func (c *checkRun) reachability(s *state.Service) {
 	holders := 0
 	for _, p := range c.Local.Peers {
 		if !p.Witness {

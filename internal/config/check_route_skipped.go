@@ -13,7 +13,7 @@ import (
 
 // skippedRoutes reports a route of s that skips a route of its target, once for each target. A route
 // that protects something is named before the others.
-func (c *checks) skippedRoutes(s *state.Service) {
+func (c *checkRun) skippedRoutes(s *state.Service) {
 	if s.Listen.Text == "" || len(s.Routes) == 0 {
 		return
 	}
@@ -47,7 +47,7 @@ type serviceRoutes struct {
 }
 
 // routesOfService returns the routes of s, which it parses only once. The caller must not change them.
-func (c *checks) routesOfService(s *state.Service) *serviceRoutes {
+func (c *checkRun) routesOfService(s *state.Service) *serviceRoutes {
 	if c.routesOf == nil {
 		c.routesOf = map[string]*serviceRoutes{}
 	}
@@ -61,9 +61,9 @@ func (c *checks) routesOfService(s *state.Service) *serviceRoutes {
 	return c.routesOf[s.Name]
 }
 
-func (c *checks) parsedRoutes(s *state.Service) []parsedRoute { return c.routesOfService(s).all }
+func (c *checkRun) parsedRoutes(s *state.Service) []parsedRoute { return c.routesOfService(s).all }
 
-func (c *checks) routesTo(from, to *state.Service) []parsedRoute {
+func (c *checkRun) routesTo(from, to *state.Service) []parsedRoute {
 	return c.routesOfService(from).byTarget[to.Name]
 }
 
@@ -74,7 +74,7 @@ type leavingRoutes struct {
 }
 
 // leavingRoutesOf returns the leaving routes of a service, which it selects only once.
-func (c *checks) leavingRoutesOf(to *state.Service) leavingRoutes {
+func (c *checkRun) leavingRoutesOf(to *state.Service) leavingRoutes {
 	if c.leaving == nil {
 		c.leaving = findLeavingRoutes(c.View, c.parsedRoutes)
 	}
@@ -108,7 +108,7 @@ func findLeavingRoutes(v *state.View, routesOf func(*state.Service) []parsedRout
 
 // worstSkip returns a route of `to` that one of ours, the routes from s to it, skips; nil if there is none.
 // Two routes that both services have, as from `defaults`, are not compared: both choose between them alike.
-func (c *checks) worstSkip(s *state.Service, ours []parsedRoute, to *state.Service) (worst *skippedRoute) {
+func (c *checkRun) worstSkip(s *state.Service, ours []parsedRoute, to *state.Service) (worst *skippedRoute) {
 	leaving := c.leavingRoutesOf(to)
 	unshared := slices.DeleteFunc(slices.Clone(leaving.uncommon), func(r parsedRoute) bool { return s.Routes[r.pattern] == r.Route })
 	for _, by := range ours {

@@ -8,7 +8,7 @@ import (
 
 // sameMachines recommends `hash machine` if two services share machines but may send one client to
 // different ones. Without an explicit `hash`, a new service already has it.
-func (c *checks) sameMachines(s *state.Service) {
+func (c *checkRun) sameMachines(s *state.Service) {
 	at := position{s.Name, "hash", 0}
 	if _, explicit := c.positions[at]; !explicit || s.Follow != "" || s.Hash != state.HashOn || !choosesByAddress(s) {
 		return

@@ -41,7 +41,7 @@ func noticeWith(t *testing.T, file, text string) bool {
 		if !strings.Contains(f.What, text) {
 			continue
 		}
-		if f.Strict != f.ofServers || f.Line == 0 {
+		if f.Strict != f.OfServers || f.Line == 0 {
 			t.Errorf("%q: got %+v, want a finding with its line, strict if it is about the servers", file, f)
 		}
 		return true

@@ -12,7 +12,7 @@ import (
 
 // sharedAuthorization reports each line of s that can cover a request together with a line of the other
 // scheme, in s or in a listening service that leads to s.
-func (c *checks) sharedAuthorization(s *state.Service) {
+func (c *checkRun) sharedAuthorization(s *state.Service) {
 	for _, r := range s.Restrictions {
 		if !r.HasCredentials() {
 			continue
@@ -26,7 +26,7 @@ func (c *checks) sharedAuthorization(s *state.Service) {
 
 // rivalOf returns a line of the other scheme that shares requests with r, a line of s. owner is nil if there
 // is none. Of two rivals within s, only the line of `auth bearer` has the other as its rival.
-func (c *checks) rivalOf(s *state.Service, r state.Restriction) (owner *state.Service, rival state.Restriction) {
+func (c *checkRun) rivalOf(s *state.Service, r state.Restriction) (owner *state.Service, rival state.Restriction) {
 	for _, from := range append(slices.Clip(c.entriesOf[s.Name]), s) {
 		for _, other := range from.Restrictions {
 			isReportedThere := from == s && other.Kind == state.RestrictBearer
@@ -44,7 +44,7 @@ func (c *checks) rivalOf(s *state.Service, r state.Restriction) (owner *state.Se
 
 // waysTo returns the routes by which from sends requests to the service to. A `divert` line, and the service
 // itself, count as a route for all paths.
-func (c *checks) waysTo(from, to *state.Service) []parsedRoute {
+func (c *checkRun) waysTo(from, to *state.Service) []parsedRoute {
 	if from == to || slices.ContainsFunc(from.Diverts, func(d state.Divert) bool { return d.To == to.Name }) {
 		return []parsedRoute{{}}
 	}
@@ -93,13 +93,16 @@ func subtreeOf(p state.Path) subtree {
 	return subtree{p.Prefix, p.Kind != state.PathSegments && p.Kind != state.PathExact}
 }
 
+// nameCharacters continue a name in a path, in lower case. A dot does not: /admin also covers /admin.php.
+const nameCharacters = "abcdefghijklmnopqrstuvwxyz0123456789-_"
+
 // meet returns the narrower of two subtrees, and whether the other contains it.
 func (t subtree) meet(other subtree) (_ subtree, overlap bool) {
 	if len(other.prefix) < len(t.prefix) || (len(other.prefix) == len(t.prefix) && other.isPartial) {
 		t, other = other, t
 	}
 	rest, overlap := strings.CutPrefix(strings.ToLower(other.prefix), strings.ToLower(t.prefix))
-	endsName := rest == "" || rest[0] == '.' || !plainName(rest[:1], 1)
+	endsName := rest == "" || !strings.Contains(nameCharacters, rest[:1])
 	return other, overlap && (t.isPartial || endsName)
 }
 

@@ -145,7 +145,7 @@ func TestTheBriefSettingsSayThatCAsOnlyCompleteTheChain(t *testing.T) {
 	for _, cas := range []string{"ssl_ca_file /chain", "ssl_sni_path /names"} {
 		p := planOf(t, "listen 443; ssl_certificate /c; ssl_client_certificate off; "+cas)
 		var text strings.Builder
-		if err := WriteBrief(&text, p.View, p.Local); err != nil || !strings.Contains(text.String(), "\nssl_client_certificate off\n") {
+		if err := WriteBrief(&text, p.View, p.Local, CommentOutIdle); err != nil || !strings.Contains(text.String(), "\nssl_client_certificate off\n") {
 			t.Errorf("%s: got %q, %v, want the line in it", cas, text.String(), err)
 		}
 	}

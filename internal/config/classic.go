@@ -10,14 +10,14 @@ import (
 // classicServerKeys are the keys that `server` has in the classic pen.
 var classicServerKeys = []string{"acl", "address", "port", "max", "hard", "blacklist", "weight", "prio"}
 
-// isClassic reports whether the classic pen accepts the statement.
-func (s *Statement) isClassic() bool {
+// IsClassic reports whether the classic pen accepts the statement.
+func (s *Statement) IsClassic() bool {
 	switch {
-	case s.omitted:
+	case s.Omitted:
 		return true
-	case s.Service != state.DefaultService, s.inherited, s.shortForm:
+	case s.Service != state.DefaultService, s.Inherited, s.shortForm:
 		return false
-	case s.isClassicArgument():
+	case s.IsClassicArgument():
 		return true
 	case s.Keyword.NotOriginal:
 		return false
@@ -33,10 +33,10 @@ func (s *Statement) isClassic() bool {
 	return true
 }
 
-// isClassicArgument reports whether the statement stands for a short option or a positional argument. A long
+// IsClassicArgument reports whether the statement stands for a short option or a positional argument. A long
 // option counts like its line.
-func (s *Statement) isClassicArgument() bool {
-	return s.quiet && !strings.HasPrefix(s.Pos.File, "--")
+func (s *Statement) IsClassicArgument() bool {
+	return s.Quiet && !strings.HasPrefix(s.Pos.File, "--")
 }
 
 func (s *Statement) isClassicServer() bool {
@@ -51,5 +51,5 @@ func (s *Statement) isClassicServer() bool {
 
 // areClassic reports whether there are statements, and the classic pen accepts all of them.
 func areClassic(statements []Statement) bool {
-	return len(statements) > 0 && !slices.ContainsFunc(statements, func(s Statement) bool { return !s.isClassic() })
+	return len(statements) > 0 && !slices.ContainsFunc(statements, func(s Statement) bool { return !s.IsClassic() })
 }

@@ -15,7 +15,7 @@ var clientKeyword = Keyword{
 	Help: "show a client's server, since when and why it has it, and the client's connections",
 	check: func(s *Statement) *Error {
 		if _, ok := ClientAddress(s.Args[0].Text); !ok {
-			return &Error{Pos: s.at(0), What: fmt.Sprintf("client %q", s.Args[0].Text), Want: "the address of a client"}
+			return &Error{Pos: s.ArgPos(0), What: fmt.Sprintf("client %q", s.Args[0].Text), Want: "the address of a client"}
 		}
 		return nil
 	},

@@ -10,11 +10,11 @@ var clientFromKeyword = parsedKeyword(state.OptClientFrom, true, "take the clien
 	func(text string) error { _, err := state.ParseClientFrom(text); return err }, Arg{Name: "HEADER", public: true}, listArg)
 
 // clientFrom reports a client_from that would trust no peer, or every peer, or that would refuse all visitors.
-func (c *checks) clientFrom(s *state.Service) {
+func (c *checkRun) clientFrom(s *state.Service) {
 	from, at := s.HTTP.ClientFrom, position{s.Name, "client_from", 0}
 	permits := func(e state.ACLEntry) bool { return e.Permit }
 	permitsAll := func(e state.ACLEntry) bool { return e.Permit && e.Mask.IsUnspecified() }
-	switch entries := entriesOf(c.View, from.Proxies); {
+	switch entries := EntriesOf(c.View, from.Proxies); {
 	case c.broken || s.Listen.Text == "" || !s.HTTP.Heads || from.Header == "":
 	case !slices.ContainsFunc(entries, permits):
 		c.errorf(at, "client_from needs an access list with a permit entry: acl %v permit ADDRESS", from.Proxies)

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"slices"
 
 	"pen/state"
@@ -23,7 +22,7 @@ var clientLimitKeywords = []Keyword{
 }
 
 // clientLimits reports a limit that limits nothing, and an exemption list that exempts every client.
-func (c *checks) clientLimits(s *state.Service) {
+func (c *checkRun) clientLimits(s *state.Service) {
 	l := &s.ClientLimits
 	exempt := position{s.Name, "client_exempt_acl", 0}
 	limited := l.Any() || s.LimitsRequests()
@@ -36,26 +35,6 @@ func (c *checks) clientLimits(s *state.Service) {
 	if limited && c.hasConnMax(s) && l.ConnMax >= s.ConnMax {
 		c.warnf(position{s.Name, "client_conn_max", 0}, "client_conn_max %d: one client can take all %d connections of the service", l.ConnMax, s.ConnMax)
 	}
-}
-
-// withDeclinedLimits adds the commands `no client_conn_max` and `conn_max auto` in the audit log of v to the lines of
-// its files, which may be nil.
-// Such a command may change no setting, but decides for a route's target as that line does.
-func withDeclinedLimits(files *Mentioned, v *state.View) *Mentioned {
-	declined := map[string]bool{}
-	for _, change := range v.Changes() {
-		ops := change.Ops()
-		if len(ops) != 1 {
-			continue
-		}
-		if set, ok := ops[0].(state.Set); ok && (set.Option == state.OptClientConnMax || set.Option == state.OptConnMax) && set.Value.Int() == 0 {
-			declined[subjectOf(set.Service, set.Option.String())] = true
-		}
-	}
-	if len(declined) == 0 {
-		return files
-	}
-	return cmp.Or(files, &Mentioned{subjects: map[string]bool{}}).over(&Mentioned{subjects: declined})
 }
 
 // lacksEntrysConnMax reports whether s has `conn_max auto`, but gets clients from a service that has a number and
@@ -71,4 +50,20 @@ func lacksEntrysLimit(v *state.View, s *state.Service) bool {
 	return s.ClientLimits.ConnMax == 0 && slices.ContainsFunc(v.Services, func(from *state.Service) bool {
 		return from.ClientLimits.ConnMax > 0 && from.Listen.Text != "" && slices.Contains(v.Reachable(from), s)
 	})
+}
+
+// declinedLimits returns the commands `no client_conn_max` and `conn_max auto` in the audit log of v. Such a
+// command may change no setting, but decides for a route's target as that line does.
+func declinedLimits(v *state.View) map[position]bool {
+	declined := map[position]bool{}
+	for _, change := range v.Changes() {
+		ops := change.Ops()
+		if len(ops) != 1 {
+			continue
+		}
+		if set, ok := ops[0].(state.Set); ok && (set.Option == state.OptClientConnMax || set.Option == state.OptConnMax) && set.Value.Int() == 0 {
+			declined[position{set.Service, set.Option.String(), 0}] = true
+		}
+	}
+	return declined
 }

@@ -144,16 +144,19 @@ func checkGateways(s *Statement) *Error {
 		a, err := netip.ParseAddr(v.Text)
 		switch {
 		case err != nil || a.Zone() != "" || a.IsUnspecified() || a.IsMulticast() || a.IsLoopback():
-			return &Error{Pos: s.at(i), What: fmt.Sprintf("%q for gateway", v.Text), Want: want}
+			return &Error{Pos: s.ArgPos(i), What: fmt.Sprintf("%q for gateway", v.Text), Want: want}
 		case i == maxGateways:
-			return &Error{Pos: s.at(i), What: fmt.Sprintf("unexpected argument %q for gateway", v.Text), Want: fmt.Sprintf("at most %d addresses", maxGateways)}
+			return &Error{Pos: s.ArgPos(i), What: fmt.Sprintf("unexpected argument %q for gateway", v.Text), Want: fmt.Sprintf("at most %d addresses", maxGateways)}
 		case slices.Contains(seen, a):
-			return &Error{Pos: s.at(i), What: fmt.Sprintf("gateway %s is given twice", a), Want: "each address once"}
+			return &Error{Pos: s.ArgPos(i), What: fmt.Sprintf("gateway %s is given twice", a), Want: "each address once"}
 		}
 		seen = append(seen, a)
 	}
 	return nil
 }
+
+// ClusterKeywords returns `cluster`, and the keywords that are only for a cluster.
+func ClusterKeywords() []Keyword { return slices.Concat(clusterKeywords, trackKeywords) }
 
 // asClusterKeyword makes k a local, start-only keyword.
 func asClusterKeyword(k Keyword) Keyword {
@@ -161,7 +164,7 @@ func asClusterKeyword(k Keyword) Keyword {
 	if reply := k.reply; reply != nil {
 		// Unlike the original's keywords, these do not echo their value when they are set.
 		k.reply = func(s *Statement, v *state.View, l *Local) string {
-			if s.context != InControl && len(s.Args) > 0 {
+			if s.Context != InControl && len(s.Args) > 0 {
 				return ""
 			}
 			return reply(s, v, l)

@@ -199,7 +199,7 @@ func (a *arguments) listens() bool {
 // newStatement builds the statement that a short option or positional argument stands for.
 func (a *arguments) newStatement(word string, no bool, args ...Value) Statement {
 	s := Statement{
-		Pos: Pos{File: "command line"}, Service: state.DefaultService, Keyword: lookup(word, InArgs), No: no, Args: args, context: InArgs, quiet: true,
+		Pos: Pos{File: "command line"}, Service: state.DefaultService, Keyword: lookup(word, InArgs), No: no, Args: args, Context: InArgs, Quiet: true,
 	}
 	s.Text = s.what()
 	for _, v := range args {
@@ -282,7 +282,7 @@ func (a *arguments) checkCommand(text string, s *Statement) {
 // refusal returns a statement for a rejected -O command; it only prints the reply.
 func refusal(text, answer string) Statement {
 	return Statement{
-		Pos: Pos{File: "-O"}, Service: state.DefaultService, Text: text, context: InArgs,
+		Pos: Pos{File: "-O"}, Service: state.DefaultService, Text: text, Context: InArgs,
 		Keyword: &Keyword{Kind: KindIgnored, reply: func(*Statement, *state.View, *Local) string { return answer }},
 	}
 }

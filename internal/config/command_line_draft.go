@@ -16,10 +16,10 @@ func (c *CommandLine) Draft() (*Draft, error) {
 		if s.Keyword.Name == "service" || s.Keyword.Name == "" {
 			continue // statements carry their service; a rejected -O has no keyword
 		}
-		if s.Keyword.Name == editionKeyword.Name || s.unusedDefaults != nil {
+		if s.Keyword.Name == editionKeyword.Name || s.UnusedDefaults != nil {
 			continue // these come from an included file, and set nothing
 		}
-		words := append(strings.Fields(s.what()), s.texts(0)...)
+		words := append(strings.Fields(s.what()), s.ArgTexts(0)...)
 		if s.spec != nil && s.Keyword.Name == "server" {
 			words = append([]string{"server", c.draftName(s.Args[0].Int)}, s.spec.words(c)...)
 		}

@@ -20,20 +20,20 @@ var connectionsKeyword = Keyword{
 		c := s.Connections()
 		switch {
 		case c.Close && c.Of == "":
-			return &Error{Pos: s.at(0), What: "connections close without a client or server", Want: "client ADDRESS or server N"}
+			return &Error{Pos: s.ArgPos(0), What: "connections close without a client or server", Want: "client ADDRESS or server N"}
 		case (c.Of == "" && len(s.Args) > 0) || (c.Of != "" && c.Of != "client" && c.Of != "server"):
-			return &Error{Pos: s.at(0), What: fmt.Sprintf("%q for connections", s.Args[0].Text), Want: "client ADDRESS or server N, and close before it to end them"}
+			return &Error{Pos: s.ArgPos(0), What: fmt.Sprintf("%q for connections", s.Args[0].Text), Want: "client ADDRESS or server N, and close before it to end them"}
 		case c.Of != "" && c.Which == "":
 			return &Error{
-				Pos:  s.at(len(s.Args) - 1),
+				Pos:  s.ArgPos(len(s.Args) - 1),
 				What: "connections " + c.Of + " without a name",
 				Want: map[string]string{"client": "its address", "server": "its number or name"}[c.Of],
 			}
 		case !c.Close && len(s.Args) > 2:
-			return &Error{Pos: s.at(2), What: fmt.Sprintf("unexpected argument %q for connections", s.Args[2].Text), Want: "the end of the line"}
+			return &Error{Pos: s.ArgPos(2), What: fmt.Sprintf("unexpected argument %q for connections", s.Args[2].Text), Want: "the end of the line"}
 		}
 		if _, ok := ClientAddress(c.Which); c.Of == "client" && !ok {
-			return &Error{Pos: s.at(len(s.Args) - 1), What: fmt.Sprintf("client %q", c.Which), Want: "the address of a client"}
+			return &Error{Pos: s.ArgPos(len(s.Args) - 1), What: fmt.Sprintf("client %q", c.Which), Want: "the address of a client"}
 		}
 		return nil
 	},
@@ -48,7 +48,7 @@ type Connections struct {
 
 // Connections reads the arguments of connectionsKeyword.
 func (s *Statement) Connections() (c Connections) {
-	args := s.texts(0)
+	args := s.ArgTexts(0)
 	if len(args) > 0 && args[0] == "close" {
 		c.Close, args = true, args[1:]
 	}

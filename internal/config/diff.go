@@ -28,7 +28,7 @@ func Differences(first, second *state.View) (all []Difference) {
 	}
 	for _, name := range listNames(first, second) {
 		l := state.List{Name: name}
-		all = compareLists(all, l, entriesOf(first, l), entriesOf(second, l))
+		all = compareLists(all, l, EntriesOf(first, l), EntriesOf(second, l))
 	}
 	for _, s := range first.Services {
 		all = compareServices(all, s, second.Service(s.Name), s.Name)
@@ -57,9 +57,9 @@ func Subjects(o state.Op) string {
 		}
 		return named(o.Service, o.Option.String())
 	case state.SetServer:
-		return named(o.Service, slotName(o.Index))
+		return named(o.Service, SlotName(o.Index))
 	case state.RemoveServer:
-		return named(o.Service, slotName(o.Index))
+		return named(o.Service, SlotName(o.Index))
 	case state.SetHeader:
 		return named(o.Service, "header "+o.Rule.Header())
 	case state.SetHealthHeader:
@@ -90,7 +90,7 @@ func Subjects(o state.Op) string {
 	return ""
 }
 
-func slotName(i int) string {
+func SlotName(i int) string {
 	switch i {
 	case state.Emergency:
 		return "emergency"
@@ -228,7 +228,7 @@ func listNames(first, second *state.View) []string {
 	return slices.Compact(all)
 }
 
-func entriesOf(v *state.View, l state.List) []state.ACLEntry {
+func EntriesOf(v *state.View, l state.List) []state.ACLEntry {
 	if list := v.List(l); list != nil {
 		return list.Entries
 	}

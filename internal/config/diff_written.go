@@ -26,5 +26,5 @@ func WrittenDifferences(before, after *state.View, last, next *Mentioned) []Diff
 // hasDependentDefault reports whether a service's setting can change without a line of its own.
 func hasDependentDefault(word string) bool {
 	isLimit := slices.ContainsFunc(state.NewServiceLimits(""), func(s state.Set) bool { return s.Option.String() == word })
-	return isLimit || isImplied(word) || word == state.OptHash.String()
+	return isLimit || HasImpliedLine(word) || word == state.OptHash.String()
 }

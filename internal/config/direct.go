@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"pen/internal/base/inet"
 	"pen/state"
 )
 
@@ -21,7 +22,7 @@ var directKeywords = []Keyword{
 				return nil
 			}
 			if err := checkInterface(s.Args[0].Text); err != nil {
-				return &Error{Pos: s.at(0), What: err.Error()}
+				return &Error{Pos: s.ArgPos(0), What: err.Error()}
 			}
 			return nil
 		},
@@ -87,7 +88,7 @@ func Direct(s *state.Service) bool { return s.Engine() == state.EngineDirect }
 
 // direct checks a service with direct server return, and reports DSR-only settings in other
 // services.
-func (c *checks) direct(s *state.Service) {
+func (c *checkRun) direct(s *state.Service) {
 	listen := position{s.Name, "listen", 0}
 	if !Direct(s) {
 		if s.Listen.Text == s.Listen.Addr.Addr().String() {
@@ -111,7 +112,7 @@ func (c *checks) direct(s *state.Service) {
 }
 
 // tarpit checks that tarpit_acl exists and does not match every address.
-func (c *checks) tarpit(s *state.Service) {
+func (c *checkRun) tarpit(s *state.Service) {
 	at := position{s.Name, "tarpit_acl", 0}
 	c.listExists(at, "tarpit_acl", s.Tarpit, "be held")
 	if list := c.View.List(s.Tarpit); list != nil && len(list.Entries) == 0 {
@@ -120,7 +121,7 @@ func (c *checks) tarpit(s *state.Service) {
 }
 
 // directListen checks the listen address of a DSR service.
-func (c *checks) directListen(s *state.Service, at position) {
+func (c *checkRun) directListen(s *state.Service, at position) {
 	l := s.Listen
 	if l.Text == "" {
 		return
@@ -131,7 +132,7 @@ func (c *checks) directListen(s *state.Service, at position) {
 	case l.Bare() && len(c.Local.VIPs) > 0:
 	case !l.Addr.IsValid() || l.Addr.Addr().IsUnspecified():
 		c.errorf(at, "listen %s: with dsr_if name the address that the servers have, too: listen ADDRESS:PORT, or ADDRESS alone for every port", l.Text)
-	case c.Local.Clustered() && !c.isVIP(l.Addr.Addr()):
+	case c.Local.Clustered() && !c.Local.IsVirtual(l.Addr.Addr()):
 		c.errorf(at, "listen %s: with dsr_if the nodes of a cluster listen on an address of vip; all of them would answer for this one", l.Text)
 	}
 }
@@ -139,7 +140,7 @@ func (c *checks) directListen(s *state.Service, at position) {
 // overlap reports whether two services, at least one with DSR, claim the same packets; DSR takes
 // them before the kernel does. A single-port and an all-ports service may share an address if both
 // use DSR.
-func (c *checks) overlap(s, other *state.Service) bool {
+func (c *checkRun) overlap(s, other *state.Service) bool {
 	if (!Direct(s) && !Direct(other)) || s.Protocol != other.Protocol {
 		return false
 	}
@@ -151,17 +152,17 @@ func (c *checks) overlap(s, other *state.Service) bool {
 		return one == two && one.IsValid()
 	}
 	return (!Direct(s) || !Direct(other)) &&
-		(covers(one.Addr(), two.Addr()) ||
-			covers(two.Addr(), one.Addr()) ||
-			(other.Listen.Bare() && c.isVIP(one.Addr())))
+		(inet.Covers(one.Addr(), two.Addr()) ||
+			inet.Covers(two.Addr(), one.Addr()) ||
+			(other.Listen.Bare() && c.Local.IsVirtual(one.Addr())))
 }
 
-func (c *checks) directServer(s *state.Service, i int) {
+func (c *checkRun) directServer(s *state.Service, i int) {
 	server, at := &s.Servers[i], position{s.Name, "server", i}
 	switch {
 	case server.Path():
 		c.errorf(at, "server %d is a path: with dsr_if packets go to other machines", i)
-	case c.directTo(s, server.IP):
+	case c.addresses.IsDirectAddress(s, server.IP):
 		c.errorf(at, "server %d is the address that clients talk to: name the server's own address", i)
 	case CanHold(c.Local.Peers, server.IP):
 		c.warnf(at, "server %s: %s", cmp.Or(server.Name, strconv.Itoa(i)), DirectToNode)
@@ -171,14 +172,6 @@ func (c *checks) directServer(s *state.Service, i int) {
 	if server.Backup == state.BackupSticky {
 		c.warnf(at, "server %d: sticky has no effect with dsr_if: connections to a backup are reset when a preferred server is back; remove sticky, or dsr_if to keep them", i)
 	}
-}
-
-// directTo reports whether ip is an address at which the DSR service accepts clients.
-func (c *checks) directTo(s *state.Service, ip netip.Addr) bool {
-	if s.Listen.Bare() {
-		return c.isVIP(ip)
-	}
-	return ip.IsValid() && ip == s.Listen.Addr.Addr()
 }
 
 // DirectToNode explains that a node cannot be a server of direct server return: the holder sends no

@@ -22,7 +22,7 @@ var divertKeyword = Keyword{
 			return nil
 		}
 		if _, err := s.divert(); err != nil {
-			return &Error{Pos: s.at(1), What: s.what() + ": " + err.Error()}
+			return &Error{Pos: s.ArgPos(1), What: s.what() + ": " + err.Error()}
 		}
 		return nil
 	},
@@ -32,7 +32,7 @@ var divertKeyword = Keyword{
 		if len(s.Args) > 0 {
 			return ""
 		}
-		return line(strings.Join(divertLines(serviceOr(v, s.Service)), "\n"))
+		return line(strings.Join(divertLines(ServiceOrEmpty(v, s.Service)), "\n"))
 	},
 }
 
@@ -50,7 +50,7 @@ func divertOps(s *Statement, e *environment) ([]state.Op, error) {
 		return nil, nil
 	}
 	d, _ := s.divert() // the parser has checked it
-	if s.No && s.context == InControl && serviceOr(e.view, s.Service).Diverts.Index(d.Condition) < 0 {
+	if s.No && s.Context == InControl && ServiceOrEmpty(e.view, s.Service).Diverts.Index(d.Condition) < 0 {
 		return nil, notFoundError(fmt.Errorf("no line \"divert %v\": name the condition without its service", d.Condition))
 	}
 	return []state.Op{state.SetDivert{Service: s.Service, Rule: d}}, nil
@@ -58,7 +58,7 @@ func divertOps(s *Statement, e *environment) ([]state.Op, error) {
 
 // divert parses a `divert` statement that has arguments. The result of a `no` form has no target.
 func (s *Statement) divert() (d state.Divert, _ error) {
-	words := s.texts(1)
+	words := s.ArgTexts(1)
 	if !s.No {
 		d.To = words[len(words)-1]
 		words = words[:len(words)-1]

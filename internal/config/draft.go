@@ -51,7 +51,7 @@ func (d *Draft) Add(service string, words ...string) error {
 		return nil
 	}
 	line := draftLine{text: text}
-	if k := r.statements[0].Keyword; k.canBeDefault() && !k.Repeatable && !r.statements[0].hasClause() {
+	if k := r.statements[0].Keyword; k.CanBeDefault() && !k.Repeatable && !r.statements[0].hasClause() {
 		line.shared = k.Name
 	}
 	s := d.service(service)

@@ -20,9 +20,9 @@ var unitNeededFrom = map[string]int{
 	"response_timeout":     1000,
 }
 
-// lacksUnit reports whether the value of a keyword is a bare number that needs its unit.
-func lacksUnit(keyword, value string) bool {
-	lowest, isTime := unitNeededFrom[keyword]
+// LacksUnit reports whether a value of the keyword is a bare number that needs its unit.
+func (k *Keyword) LacksUnit(value string) bool {
+	lowest, isTime := unitNeededFrom[k.Name]
 	if !isTime {
 		return false
 	}
@@ -32,25 +32,27 @@ func lacksUnit(keyword, value string) bool {
 
 // withUnit returns a line in seconds with its unit, if it needs one.
 func withUnit(line string) string {
-	if keyword, value, _ := strings.Cut(line, " "); lacksUnit(keyword, value) {
+	word, value, _ := strings.Cut(line, " ")
+	if k := lookup(word, InFile); k != nil && k.LacksUnit(value) {
 		return line + "s"
 	}
 	return line
 }
 
 // bareTimes refuses the times that need a unit. A classic option has none, and `write` means seconds.
-func (c *checks) bareTimes(statements []Statement) {
+func (c *checkRun) bareTimes(statements []Statement) {
 	reported := map[Pos]bool{} // a line of `defaults` has a copy in each service
 	for i := range statements {
 		s := &statements[i]
-		isExempt := s.generated || s.isClassicArgument() || reported[s.Pos]
-		if isExempt || len(s.Args) != 1 || !lacksUnit(s.Keyword.Name, s.Args[0].Text) {
+		isExempt := s.Generated || s.IsClassicArgument() || reported[s.Pos]
+		if isExempt || len(s.Args) != 1 || !s.Keyword.LacksUnit(s.Args[0].Text) {
 			continue
 		}
-		words := fileWords(s.Text) // Args has the time in seconds, however it was written
-		if value := words[len(words)-1].text; lacksUnit(s.Keyword.Name, value) {
+		words, _ := s.Words() // Args has the time in seconds, however it was written
+		if value := words[len(words)-1]; s.Keyword.LacksUnit(value) {
 			reported[s.Pos] = true
-			what := fmt.Sprintf("%s %s would be %v: write %[2]sms, or %[2]ss", s.Keyword.Name, value, durationWithUnit(value+"s"))
+			taken, _ := time.ParseDuration(value + "s") // 0 if it is out of range
+			what := fmt.Sprintf("%s %s would be %v: write %[2]sms, or %[2]ss", s.Keyword.Name, value, taken)
 			c.findings = append(c.findings, c.finding(true, s.Pos, what))
 		}
 	}

@@ -88,7 +88,7 @@ func TestATimeThatLooksLikeMillisecondsNeedsItsUnit(t *testing.T) {
 		var saved, brief, drafted strings.Builder
 		added := draft.Add("", strings.Fields(bare)...)
 		_, err := draft.WriteTo(&drafted)
-		if err := errors.Join(added, err, Write(&saved, p.View, p.Local, noon), WriteBrief(&brief, p.View, p.Local)); err != nil {
+		if err := errors.Join(added, err, Write(&saved, p.View, p.Local, noon), WriteBrief(&brief, p.View, p.Local, CommentOutIdle)); err != nil {
 			t.Fatal(err)
 		}
 		for _, text := range []string{saved.String(), brief.String(), drafted.String()} {

@@ -36,9 +36,9 @@ func (s *Statement) namesPage(page state.ErrorPage) bool {
 	return len(s.Args) > 0 && s.Args[0].Text == strconv.Itoa(page.Status)
 }
 
-// settingNames returns the names of the settings to which a statement gives a value. That is its
+// SettingNames returns the names of the settings to which a statement gives a value. That is its
 // keyword, unless the keyword has one setting for each status or header.
-func (s *Statement) settingNames() (names []string) {
+func (s *Statement) SettingNames() (names []string) {
 	switch {
 	case s.Keyword.Name == "health_header" && len(s.Args) > 0:
 		return []string{healthHeaderSubject(s.Args[0].Text)}

@@ -53,7 +53,7 @@ func TestAnOptionOverridesOnlyItsOwnSavedPage(t *testing.T) {
 	line := CommandLine{Statements: read(t, "error_page 502 /option\n")}
 	for text, want := range map[string]int{"error_page 502 /a": 0, "no error_page": 0, "error_page 503 /a": 1} {
 		saved := read(t, text+"\n")
-		saved[0].generated = true
+		saved[0].Generated = true
 		if kept, warned := len(line.WithoutOverridden(saved)), len(line.Conflicts(saved)); kept != want || warned != 1-want {
 			t.Errorf("%s: %d lines kept and %d warnings, want %d and %d", text, kept, warned, want, 1-want)
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"pen/internal/base/textfmt"
+	"pen/state"
 )
 
 // Pos is a place in a text. Line and Column count from 1, Column in bytes.
@@ -87,4 +88,12 @@ func (e Errors) orNil() error {
 		return nil
 	}
 	return e
+}
+
+// InService begins a message with the service that it is about.
+func InService(service, what string) string {
+	if service == "" || service == state.DefaultService {
+		return what
+	}
+	return "service " + service + ": " + what
 }

@@ -6,7 +6,7 @@ import "pen/state"
 var followKeyword = textKeyword(state.OptFollow, Arg{Name: "SERVICE", Type: TypeService}, "send clients to the machine that they use in another service")
 
 // follow checks that the followed service exists and that following it has an effect.
-func (c *checks) follow(s *state.Service) {
+func (c *checkRun) follow(s *state.Service) {
 	if s.Follow == "" {
 		return
 	}

@@ -17,7 +17,7 @@ var healthHeaderKeyword = Keyword{
 			return nil
 		}
 		if err := s.healthHeader().Check(); err != nil {
-			return &Error{Pos: s.at(0), What: "health_header: " + err.Error()}
+			return &Error{Pos: s.ArgPos(0), What: "health_header: " + err.Error()}
 		}
 		return nil
 	},
@@ -27,7 +27,7 @@ var healthHeaderKeyword = Keyword{
 		if len(s.Args) > 0 {
 			return ""
 		}
-		return line(strings.Join(healthHeaderLines(serviceOr(v, s.Service)), "\n"))
+		return line(strings.Join(healthHeaderLines(ServiceOrEmpty(v, s.Service)), "\n"))
 	},
 }
 
@@ -36,8 +36,8 @@ func healthHeaderOps(s *Statement, e *environment) ([]state.Op, error) {
 		return nil, nil
 	}
 	header := s.healthHeader()
-	_, found := serviceOr(e.view, s.Service).HealthHeaders.Find(header.Key())
-	if s.No && s.context == InControl && !found {
+	_, found := ServiceOrEmpty(e.view, s.Service).HealthHeaders.Find(header.Key())
+	if s.No && s.Context == InControl && !found {
 		return nil, notFoundError(fmt.Errorf("no health_header %s", header.Name))
 	}
 	return []state.Op{state.SetHealthHeader{Service: s.Service, Header: header}}, nil

@@ -19,7 +19,7 @@ func passwordFileKeyword(o state.Option, help string) Keyword {
 	k := fileKeyword(o, "FILE", help)
 	k.namesPassword = true
 	k.check = func(s *Statement) *Error {
-		if s.context == InControl && len(s.Args) > 0 {
+		if s.Context == InControl && len(s.Args) > 0 {
 			return passwordFileRefused(s)
 		}
 		return nil

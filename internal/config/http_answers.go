@@ -32,7 +32,7 @@ var answerKeywords = []Keyword{
 
 // redirect returns the operations of a `redirect` statement.
 func (s *Statement) redirect() ([]state.Op, *Error) {
-	words, port := s.texts(0), httpsPort
+	words, port := s.ArgTexts(0), httpsPort
 	switch {
 	case s.No:
 		port = 0
@@ -41,21 +41,21 @@ func (s *Statement) redirect() ([]state.Op, *Error) {
 	case words[0] == "to":
 		to, err := state.ParseRedirect(strings.Join(words, " "))
 		if err != nil {
-			return nil, &Error{Pos: s.at(1), What: "redirect: " + err.Error()}
+			return nil, &Error{Pos: s.ArgPos(1), What: "redirect: " + err.Error()}
 		}
 		return []state.Op{set(s, state.OptRedirectTo, state.Text(to.String()))}, nil
 	case words[0] != "https":
 		return nil, &Error{
-			Pos:  s.at(0),
+			Pos:  s.ArgPos(0),
 			What: fmt.Sprintf("%q for redirect", words[0]),
 			Want: "https, or to URL",
 			Hint: nearest(words[0], []string{"https"}),
 		}
 	case len(words) > 2:
-		return nil, &Error{Pos: s.at(2), What: fmt.Sprintf("unexpected argument %q for redirect", words[2]), Want: "the end of the line"}
+		return nil, &Error{Pos: s.ArgPos(2), What: fmt.Sprintf("unexpected argument %q for redirect", words[2]), Want: "the end of the line"}
 	case len(words) == 2:
 		if port, _ = strictInt(words[1]); port < 1 || port > 65535 || !isNumber(words[1]) {
-			return nil, &Error{Pos: s.at(1), What: fmt.Sprintf("%q for redirect", words[1]), Want: "a number from 1 to 65535"}
+			return nil, &Error{Pos: s.ArgPos(1), What: fmt.Sprintf("%q for redirect", words[1]), Want: "a number from 1 to 65535"}
 		}
 	}
 	return []state.Op{set(s, state.OptRedirect, state.Int(port))}, nil
@@ -72,7 +72,7 @@ func redirectText(h *state.HTTP) string {
 }
 
 // answers reports responses that no client could get.
-func (c *checks) answers(s *state.Service) {
+func (c *checkRun) answers(s *state.Service) {
 	c.maintenance(s)
 	if s.HTTP.Respond != 0 && s.HTTP.RedirectTo.URL != "" {
 		c.errorf(position{s.Name, "respond", 0}, "respond and redirect to both answer every request: keep one")
@@ -87,7 +87,7 @@ func (c *checks) answers(s *state.Service) {
 
 // redirectsAll reports whether s redirects to HTTPS, and no request can reach it that way. A proxy in front
 // may have ended TLS.
-func (c *checks) redirectsAll(s *state.Service) bool {
+func (c *checkRun) redirectsAll(s *state.Service) bool {
 	maySeeHTTPS := func(l *state.Service) bool {
 		return l.TLS.Enabled() || !l.ProxyIn.None() || l.HTTP.ClientFrom.Header != ""
 	}

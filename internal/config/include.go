@@ -18,7 +18,7 @@ func (f *fileParser) include(s Statement, name string) {
 	}
 	paths, err := expand(s.Args[0].Text, name)
 	if err != nil {
-		f.addError(readError(err, s.at(0)))
+		f.addError(readError(err, s.ArgPos(0)))
 	}
 	for _, path := range paths {
 		if !f.stopped {
@@ -70,7 +70,7 @@ func (f *fileParser) includeFile(s Statement, path string) {
 		f.stop(s.Args[0].Column, fmt.Sprintf("more than %d files included", MaxFiles))
 	default:
 		f.files++
-		f.open(path, s.at(0))
+		f.open(path, s.ArgPos(0))
 	}
 }
 

@@ -89,12 +89,13 @@ type Keyword struct {
 	BareAllowed bool  // valid without arguments, even in strict parsing
 	PerService  bool  // is about one service
 	Contexts    Context
-	StartOnly   bool   // has an effect only when the process starts
-	Reloaded    bool   // with StartOnly: also applied at a reload
-	NotOriginal bool   // unknown to the original pen: always parsed strictly
-	subjectArgs int    // number of arguments in the query form
-	Repeatable  bool   // statements accumulate instead of replacing each other
-	Help        string // one line, lower case, no period
+	StartOnly   bool     // has an effect only when the process starts
+	Reloaded    bool     // with StartOnly: also applied at a reload
+	NotOriginal bool     // unknown to the original pen: always parsed strictly
+	subjectArgs int      // number of arguments in the query form
+	Repeatable  bool     // statements accumulate instead of replacing each other
+	Help        string   // one line, lower case, no period
+	StandsFor   []string // the other keywords whose settings it sets
 
 	ops      func(s *Statement, e *environment) ([]state.Op, error)
 	set      func(s *Statement, l *Local)

@@ -70,7 +70,7 @@ func onlyGrows(o state.Option, k Keyword) Keyword {
 	k.ops = func(s *Statement, e *environment) ([]state.Op, error) {
 		least := 1
 		switch {
-		case e.setting == nil, s.generated:
+		case e.setting == nil, s.Generated:
 		case o == state.OptClientsMax && e.setting(s.Service, o) == state.NewServiceClients:
 			least = state.Defaults().ClientsMax
 		default:
@@ -163,7 +163,7 @@ func textKeyword(o state.Option, arg Arg, help string) Keyword {
 			if !s.No && len(s.Args) == 0 {
 				return nil, nil
 			}
-			return []state.Op{set(s, o, state.Text(strings.Join(s.texts(0), "")))}, nil
+			return []state.Op{set(s, o, state.Text(strings.Join(s.ArgTexts(0), "")))}, nil
 		},
 		reply: queryReply(func(s *state.Settings) string { return s.Get(o).Text() }),
 	}
@@ -207,12 +207,12 @@ func parsedKeyword(o state.Option, negatable bool, help string, parse func(strin
 	return Keyword{
 		Name: o.String(), Kind: KindReplicated, Negatable: negatable, PerService: true, NotOriginal: true, Args: args, Help: help,
 		check: func(s *Statement) *Error {
-			text := strings.Join(s.texts(0), " ")
+			text := strings.Join(s.ArgTexts(0), " ")
 			if s.No || text == "" {
 				return nil
 			}
 			if err := parse(text); err != nil {
-				return &Error{Pos: s.at(0), What: o.String() + ": " + err.Error()}
+				return &Error{Pos: s.ArgPos(0), What: o.String() + ": " + err.Error()}
 			}
 			return nil
 		},
@@ -220,7 +220,7 @@ func parsedKeyword(o state.Option, negatable bool, help string, parse func(strin
 			if !s.No && len(s.Args) == 0 {
 				return nil, nil
 			}
-			return []state.Op{set(s, o, state.Text(strings.Join(s.texts(0), " ")))}, nil
+			return []state.Op{set(s, o, state.Text(strings.Join(s.ArgTexts(0), " ")))}, nil
 		},
 		reply: queryReply(func(s *state.Settings) string {
 			if text := s.Get(o).String(); text != "" {

@@ -19,7 +19,7 @@ type UnresolvedName struct {
 	// if the name has never resolved, and may be state.Withdrawn.
 	Last netip.Addr
 
-	refreshed bool // it is the name of a server in a service with `resolve`
+	Refreshed bool // it is the name of a server in a service with `resolve`
 }
 
 // pinnedServices returns, by name, whether a service has `no resolve` after all the statements. It looks
@@ -27,11 +27,11 @@ type UnresolvedName struct {
 func pinnedServices(e *environment, statements []Statement) map[string]bool {
 	pinned := map[string]bool{}
 	for _, s := range e.view.Services {
-		pinned[s.Name] = s.Resolve == 0 && hasNamedServers(s)
+		pinned[s.Name] = s.Resolve == 0 && HasNamedServers(s)
 	}
 	for i := range statements {
 		s := &statements[i]
-		if s.Keyword.Name != "resolve" || s.omitted {
+		if s.Keyword.Name != "resolve" || s.Omitted {
 			continue
 		}
 		ops, _ := s.operations(e) // the plan reports an error at the statement's turn
@@ -47,14 +47,14 @@ func pinnedServices(e *environment, statements []Statement) map[string]bool {
 // unresolvedNames returns the names in a statement that have no address. refreshed says whether the
 // statement's service has `resolve`, and inForce is Planner.InForce.
 func (s *Statement) unresolvedNames(e *environment, refreshed bool, inForce *state.View) (all []UnresolvedName) {
-	for _, host := range s.hosts() {
+	for _, host := range s.HostNames() {
 		_, err := e.resolve(e.ctx, host)
 		if err == nil {
 			continue
 		}
-		n := UnresolvedName{Pos: s.Pos, Service: s.Service, Name: host, Err: err, refreshed: refreshed && s.isServer()}
-		if n.refreshed && inForce != nil {
-			n.Last, n.Kept = lastAddress(serviceOr(inForce, s.Service), host)
+		n := UnresolvedName{Pos: s.Pos, Service: s.Service, Name: host, Err: err, Refreshed: refreshed && s.isServer()}
+		if n.Refreshed && inForce != nil {
+			n.Last, n.Kept = lastAddress(ServiceOrEmpty(inForce, s.Service), host)
 		}
 		all = append(all, n)
 	}
@@ -81,7 +81,7 @@ func lastAddress(s *state.Service, host string) (last netip.Addr, found bool) {
 func adviseOfRefreshedNames(errs Errors, names []UnresolvedName) {
 	refreshed := map[Pos]bool{}
 	for _, n := range names {
-		refreshed[n.Pos] = n.refreshed
+		refreshed[n.Pos] = n.Refreshed
 	}
 	for _, e := range errs {
 		if refreshed[e.Pos] {

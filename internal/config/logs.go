@@ -80,7 +80,7 @@ func accessFormat(l *Local) string {
 }
 
 // logs reports invalid or conflicting log targets.
-func (c *checks) logs() {
+func (c *checkRun) logs() {
 	if NetworkLog(c.Local.Log) {
 		if _, port, err := net.SplitHostPort(c.Local.Log); err != nil || port == "" {
 			c.errorf(position{word: "log"}, "log %s: expected a file name or HOST:PORT (an IPv6 address in brackets)", c.Local.Log)

@@ -62,9 +62,9 @@ var fileLikeReceiver = regexp.MustCompile(`^(?:[a-z]+://|syslog:server=)?([^/\\]
 
 // accessLogLikeReceiver warns about an access log whose file name looks like HOST:PORT. The operator
 // probably means a host, since `log` reads such an argument that way.
-func (c *checks) accessLogLikeReceiver() {
+func (c *checkRun) accessLogLikeReceiver() {
 	target := c.Local.AccessLog
 	if m := fileLikeReceiver.FindStringSubmatch(target); m != nil {
-		c.warnf(position{word: "access_log"}, "access_log %s names a file; to send the lines to that host, write access_log syslog %s%s", target, syslogScheme, m[1])
+		c.warnf(position{word: "access_log"}, "access_log %s names a file; to send the lines to that host, write access_log syslog udp://%s", target, m[1])
 	}
 }

@@ -22,7 +22,7 @@ var machineKeyword = Keyword{
 		case strings.HasPrefix(s.Text, "service "):
 			return &Error{Pos: s.Pos, What: "machine covers all services; for one, use: service " + s.Service + " server NAME"}
 		case len(s.Args) == 2:
-			return &Error{Pos: s.at(1), What: "state without a value", Want: textfmt.Or(state.ServerStates)}
+			return &Error{Pos: s.ArgPos(1), What: "state without a value", Want: textfmt.Or(state.ServerStates)}
 		}
 		return nil
 	},

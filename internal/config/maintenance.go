@@ -11,7 +11,7 @@ var maintenanceKeyword = Keyword{
 	Help: "answer requests with status 503, except for the clients that an access list permits",
 	check: func(s *Statement) *Error {
 		if len(s.Args) == 1 {
-			return &Error{Pos: s.at(0), What: "maintenance except without a value", Want: "an access list"}
+			return &Error{Pos: s.ArgPos(0), What: "maintenance except without a value", Want: "an access list"}
 		}
 		return nil
 	},
@@ -25,9 +25,9 @@ var maintenanceKeyword = Keyword{
 }
 
 // maintenance reports a maintenance that would keep no client out.
-func (c *checks) maintenance(s *state.Service) {
+func (c *checkRun) maintenance(s *state.Service) {
 	at, m := position{s.Name, "maintenance", 0}, s.HTTP.Maintenance
-	if m.On && !m.Except.None() && len(entriesOf(c.View, m.Except)) == 0 && !c.broken {
+	if m.On && !m.Except.None() && len(EntriesOf(c.View, m.Except)) == 0 && !c.broken {
 		c.errorf(at, "maintenance except %v needs an access list with entries: acl %[1]v permit ADDRESS", m.Except)
 	}
 }

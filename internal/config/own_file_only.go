@@ -16,10 +16,10 @@ import (
 // allowProgram adds a check program named by this node's file or command line to Local.Programs.
 // The replicated state is not trusted for that, since any node can change it.
 func allowProgram(s *Statement, l *Local) {
-	if s.No || len(s.Args) == 0 || s.context == InControl {
+	if s.No || len(s.Args) == 0 || s.Context == InControl {
 		return
 	}
-	if c, err := health.Parse(s.texts(0)); err == nil &&
+	if c, err := health.Parse(s.ArgTexts(0)); err == nil &&
 		c.Program() != "" &&
 		!slices.Contains(l.Programs, c.Program()) {
 		l.Programs = append(l.Programs[:len(l.Programs):len(l.Programs)], c.Program())
@@ -40,7 +40,7 @@ func publicFileKeyword(o state.Option, arg, help string, before ...Arg) Keyword 
 	k := fileKeyword(o, arg, help)
 	k.Args = slices.Concat(before, k.Args)
 	k.check = func(s *Statement) *Error {
-		if s.context == InControl && len(s.Args) > 0 {
+		if s.Context == InControl && len(s.Args) > 0 {
 			return &Error{Pos: s.Pos, What: o.String() + " can only be set in the configuration file: edit it and reload"}
 		}
 		return nil

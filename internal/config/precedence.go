@@ -27,7 +27,7 @@ func (c *CommandLine) overridingOptions() map[string]*Statement {
 	all := map[string]*Statement{}
 	for i := range c.Statements {
 		if s := &c.Statements[i]; s.replacesEarlier() {
-			for _, name := range s.settingNames() {
+			for _, name := range s.SettingNames() {
 				all[subjectOf(s.Service, name)] = s
 			}
 		}
@@ -53,10 +53,10 @@ func (s *Statement) replacesEarlier() bool {
 // case: the original saves it too, but has the opposite default, so its option always wins over a
 // generated file.
 func (s *Statement) isOverridden(given map[string]*Statement) bool {
-	if !s.generated || !s.replacesEarlier() || (originalKeywords[s.Keyword.Name] && s.Keyword.Name != "tcp_nodelay") {
+	if !s.Generated || !s.replacesEarlier() || (originalKeywords[s.Keyword.Name] && s.Keyword.Name != "tcp_nodelay") {
 		return false
 	}
-	return slices.ContainsFunc(s.settingNames(), func(name string) bool { return given[subjectOf(s.Service, name)] != nil })
+	return slices.ContainsFunc(s.SettingNames(), func(name string) bool { return given[subjectOf(s.Service, name)] != nil })
 }
 
 // Conflicts returns a warning for each setting to which an option and the file give different
@@ -65,7 +65,7 @@ func (c *CommandLine) Conflicts(file []Statement) (all Report) {
 	given, last := c.overridingOptions(), map[string]int{}
 	for i := range file {
 		if file[i].replacesEarlier() {
-			for _, name := range file[i].settingNames() {
+			for _, name := range file[i].SettingNames() {
 				last[subjectOf(file[i].Service, name)] = i
 			}
 		}
@@ -73,17 +73,17 @@ func (c *CommandLine) Conflicts(file []Statement) (all Report) {
 	for i := range file {
 		s := &file[i]
 		var option *Statement
-		for _, name := range s.settingNames() {
+		for _, name := range s.SettingNames() {
 			if about := subjectOf(s.Service, name); given[about] != nil && last[about] == i {
 				option = given[about]
 			}
 		}
-		if option == nil || !s.replacesEarlier() || option.canonical() == s.canonical() {
+		if option == nil || !s.replacesEarlier() || option.Canonical() == s.Canonical() {
 			continue
 		}
-		what := fmt.Sprintf("%s overrides %s", s.canonical(), option.typedOption)
+		what := fmt.Sprintf("%s overrides %s", s.Canonical(), option.typedOption)
 		if s.isOverridden(given) {
-			what = fmt.Sprintf("%s is overridden by %s", s.canonical(), option.typedOption)
+			what = fmt.Sprintf("%s is overridden by %s", s.Canonical(), option.typedOption)
 		}
 		all = append(all, Finding{
 			File:     s.Pos.File,
@@ -96,9 +96,9 @@ func (c *CommandLine) Conflicts(file []Statement) (all Report) {
 	return all
 }
 
-// canonical is the statement as `write` would have it.
-func (s *Statement) canonical() string {
-	return strings.Join(append([]string{s.what()}, s.texts(0)...), " ")
+// Canonical is the statement as `write` would have it.
+func (s *Statement) Canonical() string {
+	return strings.Join(append([]string{s.what()}, s.ArgTexts(0)...), " ")
 }
 
 // With merges the statements of the command line and of the file in the order in which they apply

@@ -93,7 +93,7 @@ var notifyServersKeyword = atStart(Keyword{
 	Help: "program to run when a server goes down or comes back",
 	set:  func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.NotifyServers = v.Text }) },
 	reply: func(s *Statement, _ *state.View, l *Local) string {
-		if s.context != InControl {
+		if s.Context != InControl {
 			return ""
 		}
 		return line(l.NotifyServers)
@@ -108,7 +108,7 @@ func checkAbsPath(s *Statement) *Error {
 		return nil
 	}
 	return &Error{
-		Pos:  s.at(0),
+		Pos:  s.ArgPos(0),
 		What: fmt.Sprintf("%s: %q is not absolute", s.Keyword.Name, s.Args[0].Text),
 		Want: "the absolute path of a program",
 	}

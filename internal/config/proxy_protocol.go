@@ -24,7 +24,7 @@ var proxyHeaders = state.OptProxyOut.Words()
 
 // proxyHeader checks the PROXY protocol settings: invalid combinations, and lists that let any
 // client claim any address.
-func (c *checks) proxyHeader(s *state.Service) {
+func (c *checkRun) proxyHeader(s *state.Service) {
 	if s.Protocol == state.UDP && s.ProxyOut == state.ProxyV1 {
 		c.errorf(position{s.Name, "proxy_out", 0}, "proxy_out v1 is for protocol tcp: with datagrams each one begins with a header of version 2, use proxy_out v2")
 	}

@@ -156,8 +156,8 @@ func lineWithSecrets(line string) string {
 	return line
 }
 
-// noteLines gives each finding the line that it is about.
-func (r Report) noteLines(statements []Statement) {
+// AttachLines gives each finding the line that it is about.
+func (r Report) AttachLines(statements []Statement) {
 	if len(r) == 0 {
 		return
 	}

@@ -23,7 +23,7 @@ func hasServerLimit(s *state.Service) bool {
 }
 
 // queue warns about a queue that could take all connection slots.
-func (c *checks) queue(s *state.Service) {
+func (c *checkRun) queue(s *state.Service) {
 	if c.hasConnMax(s) && s.Queue.Places >= s.ConnMax {
 		c.warnf(position{s.Name, "queue", 0}, "queue %d: each queued client also uses one of the %d slots of conn_max", s.Queue.Places, s.ConnMax)
 	}

@@ -320,20 +320,20 @@ func (f *fileParser) countRestrictions(first int) {
 	for i := first; i < len(f.statements) && !f.stopped; i++ {
 		switch s := &f.statements[i]; {
 		case s.No: // counting too few is harmless
-			if s.restricts() || s.Keyword.Name == "service" {
+			if s.IsRestriction() || s.Keyword.Name == "service" {
 				clear(f.restricted)
 			}
-		case s.restricts() && len(s.Args) > 0:
+		case s.IsRestriction() && len(s.Args) > 0:
 			if f.restricted == nil {
 				f.restricted = map[string]map[string]bool{}
 			}
 			if f.restricted[s.Service] == nil {
 				f.restricted[s.Service] = map[string]bool{}
 			}
-			f.restricted[s.Service][s.subject().word] = true
+			f.restricted[s.Service][s.Subject()] = true
 			if len(f.restricted[s.Service]) > state.MaxRestrictions {
 				what := fmt.Sprintf("at most %d path and auth lines are allowed", state.MaxRestrictions)
-				f.addError(&Error{Pos: s.Pos, What: inService(s.Service, what)})
+				f.addError(&Error{Pos: s.Pos, What: InService(s.Service, what)})
 				f.statements = f.statements[:i]
 				f.stopped = true
 			}

@@ -84,8 +84,8 @@ func TestLinesHaveABound(t *testing.T) {
 
 func TestManyMistakesAreCut(t *testing.T) {
 	_, err := ParseReader("f", strings.NewReader(strings.Repeat("foo\n", 10000)))
-	if errs, _ := errors.AsType[Errors](err); len(errs) != maxErrors+1 {
-		t.Errorf("got %d, want %d", len(errs), maxErrors+1)
+	if errs, _ := errors.AsType[Errors](err); len(errs) != MaxErrors+1 {
+		t.Errorf("got %d, want %d", len(errs), MaxErrors+1)
 	}
 }
 
@@ -159,7 +159,7 @@ func TestIncludeHasABreadth(t *testing.T) {
 		put(t, files)
 		_, err := ParseFile("0")
 		errs, _ := errors.AsType[Errors](err)
-		if len(errs) == 0 || len(errs) > maxErrors+1 {
+		if len(errs) == 0 || len(errs) > MaxErrors+1 {
 			t.Errorf("%q: %d mistakes", text, len(errs))
 		}
 		if text == "timeout 1\n" && (len(errs) != 1 || errs[0].What != "more than 256 files included") {

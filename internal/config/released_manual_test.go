@@ -78,7 +78,7 @@ func outcomeOf(t *testing.T, dir, text string) string {
 		t.Fatal(err)
 	}
 	var settings strings.Builder
-	if err := WriteBrief(&settings, running, p.Local); err != nil {
+	if err := WriteBrief(&settings, running, p.Local, CommentOutIdle); err != nil {
 		t.Fatal(err)
 	}
 	return "accepted\n" + strings.NewReplacer(dir, "DIR", idlePrefix, "").Replace(settings.String())

@@ -40,7 +40,7 @@ func LocalDifferences(first, second *Local) []Difference {
 func (l *Local) lines() (all []settingLine) {
 	var b bytes.Buffer
 	w := writer{Writer: bufio.NewWriter(&b)}
-	w.defaultService(serviceOr(state.New().View(), state.DefaultService), state.New().View(), l)
+	w.defaultService(ServiceOrEmpty(state.New().View(), state.DefaultService), state.New().View(), l)
 	w.text("peers", peersText(l.Peers))
 	if l.Preempt > 0 {
 		w.line("preempt %d", int(l.Preempt.Seconds()))

@@ -39,14 +39,14 @@ func respell(line string) string {
 	}
 	switch setting := strings.Join(words, " "); {
 	case len(words) == 0:
-	case words[0] == "no" && slices.Contains(slices.Concat(spelledBy["sticky"], spelledBy["balance"]), keywordOf(setting)):
+	case words[0] == "no" && slices.Contains(slices.Concat(stickyKeyword.StandsFor, balanceKeyword.StandsFor), keywordOf(setting)):
 		return ""
 	case setting == "roundrobin":
 		return service + "sticky off"
 	case words[0] == "cookie":
 		return service + "sticky " + setting
 	case setting == "weighted_roundrobin": // kept, since it stands for both a `balance` and a `sticky` line
-	case slices.Contains(spelledBy["balance"], words[0]):
+	case slices.Contains(balanceKeyword.StandsFor, words[0]):
 		return service + "balance " + strings.TrimSuffix(setting, " sticky")
 	case words[0] == "server" && len(words)%2 == 0:
 		return service + namedServer(briefServer(setting))

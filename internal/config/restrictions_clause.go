@@ -10,13 +10,13 @@ import (
 
 var errClauseForm = errors.New("after if or unless, write method METHOD ..., client LIST, header NAME [TEXT] or header NAME in FILE")
 
-// beginsClause reports whether a word is `if` or `unless`.
-func beginsClause(word string) bool { return word == "if" || word == "unless" }
+// BeginsClause reports whether a word is `if` or `unless`.
+func BeginsClause(word string) bool { return word == "if" || word == "unless" }
 
 // hasClause reports whether s is a `path` or `auth` line with a condition. Such a line does not replace the
 // keyword's other lines.
 func (s *Statement) hasClause() bool {
-	if !s.restricts() {
+	if !s.IsRestriction() {
 		return false
 	}
 	r, _ := s.restriction() // the parser has checked it
@@ -56,6 +56,6 @@ func parseClause(words []string) (c state.Clause, _ error) {
 // alternatives. A header's text would swallow such words, and match nobody.
 func hasSecondCondition(values []string) bool {
 	return slices.ContainsFunc(values, func(word string) bool {
-		return beginsClause(word) || slices.Contains([]string{"and", "or", "AND", "OR", "&&", "||"}, word)
+		return BeginsClause(word) || slices.Contains([]string{"and", "or", "AND", "OR", "&&", "||"}, word)
 	})
 }

@@ -100,7 +100,7 @@ func TestAConditionalLineStandsForNoOther(t *testing.T) {
 	equal(t, "lines for defaults", len(d.common()), 0)
 
 	saved := read(t, wide)
-	saved[0].generated = true
+	saved[0].Generated = true
 	for option, want := range map[string]int{"auth basic /others": 0, narrow: 1} {
 		line := &CommandLine{Statements: read(t, option)}
 		equal(t, "saved lines beside the option "+option, len(line.WithoutOverridden(saved)), want)

@@ -34,15 +34,21 @@ func escapeAt(path string, i int) string {
 }
 
 // literalPath refuses a path that its author has probably meant as a pattern.
-func (c *checks) literalPath(at position, r state.Restriction) {
+func (c *checkRun) literalPath(at position, r state.Restriction) {
 	line := c.writerOf(at)
 	if line == nil || line.Keyword.Name != "path" {
 		return
 	}
-	if written := line.Args[0].Text; foreignPatternAt(r, written) >= 0 {
+	if escaped, isNeeded := line.EscapedPath(r); isNeeded {
 		c.refuseWordsf(at, "%s is taken literally, not as a pattern: write * for any text, or %s if you mean these characters",
-			at.word, escapedPath(r))
+			at.word, escaped)
 	}
+}
+
+// EscapedPath returns how a `path` statement should spell the path of r, the line that it sets. isNeeded is false
+// if the statement has nothing that looks like a pattern.
+func (s *Statement) EscapedPath(r state.Restriction) (path string, isNeeded bool) {
+	return escapedPath(r), foreignPatternAt(r, s.Args[0].Text) >= 0
 }
 
 // escapedPath returns the path of r as a new line must spell it.

@@ -61,21 +61,21 @@ func optionalWord(among ...string) Arg {
 }
 
 // storedConfig reports the shared settings in the file or command line of a node with stored_config.
-func (c *checks) storedConfig(statements []Statement) {
+func (c *checkRun) storedConfig(statements []Statement) {
 	if !c.Local.StoredConfig {
 		return
 	}
 	var errs Errors
 	for i := range statements {
 		if s := &statements[i]; s.Keyword.Kind == KindReplicated &&
-			!s.stored &&
-			s.context != InControl && // this error would hide what is really wrong with a command
-			!s.inherited &&
-			len(errs) < maxErrors {
+			!s.Stored &&
+			s.Context != InControl && // this error would hide what is really wrong with a command
+			!s.Inherited &&
+			len(errs) < MaxErrors {
 			errs = append(errs, &Error{Pos: s.Pos, What: s.Keyword.Name + " is a shared setting: with stored_config it belongs in the file that you give to penctl apply"})
 		}
 	}
-	c.findings.add(errs)
+	c.findings = append(c.findings, errs.Findings()...)
 	if at := c.Local.Control; at != "" && !strings.Contains(at, "/") {
 		c.warnf(position{word: "control"}, "penctl apply needs a Unix socket, so it does not work on this node")
 	}

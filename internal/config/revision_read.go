@@ -148,8 +148,8 @@ func (f *fileParser) openStored(name string, from Pos) {
 // adopt makes s a statement of the revision. It adds the files that s names to the revision, and
 // rewrites the arguments to refer to these copies. It refuses node-local settings.
 func (c *collector) adopt(s *Statement) error {
-	s.stored = true
-	s.generated = false
+	s.Stored = true
+	s.Generated = false
 	k := s.Keyword
 	if k.Kind == KindLocal {
 		return fmt.Errorf("%s is a setting of the node: it belongs in each node's own file, beside stored_config", k.Name)

@@ -30,10 +30,10 @@ func answerAt(args []string) int {
 // withAnswer completes o with the answer that begins at an argument of s.
 func (s *Statement) withAnswer(o state.SetRoute, at int) (state.SetRoute, *Error) {
 	fail := func(arg int, why any) (state.SetRoute, *Error) {
-		return o, &Error{Pos: s.at(arg), What: fmt.Sprintf("route %s: %v", o.Pattern, why)}
+		return o, &Error{Pos: s.ArgPos(arg), What: fmt.Sprintf("route %s: %v", o.Pattern, why)}
 	}
 	keyword, first := s.Args[at].Text, s.Args[at+1].Text
-	text := strings.Join(s.texts(at), " ")
+	text := strings.Join(s.ArgTexts(at), " ")
 	switch {
 	case keyword == "respond" && len(s.Args) > at+2:
 		text = keyword + " " + first + " " + s.restOfLine(at+2)
@@ -79,9 +79,9 @@ func routeText(r state.Route) string {
 }
 
 // routeAnswer reports an answer that no client could get, or that is probably mistyped.
-func (c *checks) routeAnswer(at position, s *state.Service, a state.Answer) {
+func (c *checkRun) routeAnswer(at position, s *state.Service, a state.Answer) {
 	switch {
-	case !connects(s) || !s.HTTP.Heads:
+	case !ConnectsPerClient(s) || !s.HTTP.Heads:
 		c.errorf(at, "%s: an answer needs http in a service of TCP, and behind TLS also ssl_certificate", at.word)
 	case isInQuotes(a.Body):
 		c.warnf(at, "%s: the quotes are sent as part of the body", at.word)

@@ -13,7 +13,7 @@ import (
 // for all settings, since only defaults are omitted from it. The original's files begin with the
 // same header but lack every newer setting; they are recognized by having no `listen`.
 func Saved(file []Statement) bool {
-	return slices.ContainsFunc(file, func(s Statement) bool { return s.generated && s.Keyword.Name == "listen" })
+	return slices.ContainsFunc(file, func(s Statement) bool { return s.Generated && s.Keyword.Name == "listen" })
 }
 
 // WithSavedDefaults completes a saved file with the lines that Write has omitted, so that applying
@@ -43,7 +43,7 @@ func (c *CommandLine) WithSavedDefaults(file []Statement, now *state.View, clust
 	}
 	defaults, err := ParseReader("defaults of a saved file", strings.NewReader(text.String()))
 	for i := range defaults {
-		defaults[i].omitted = true
+		defaults[i].Omitted = true
 	}
 	return withoutClearing(slices.Concat(file, defaults), listsOfOtherServices(file, now)), err
 }
@@ -72,7 +72,7 @@ func withoutClearing(statements []Statement, lists map[state.List]bool) []Statem
 		}
 	}
 	return slices.DeleteFunc(statements, func(s Statement) bool {
-		return s.Keyword.Name == "acl" && s.generated && lists[s.List()] && !refilled[s.List()]
+		return s.Keyword.Name == "acl" && s.Generated && lists[s.List()] && !refilled[s.List()]
 	})
 }
 
@@ -85,7 +85,7 @@ func savedServices(file []Statement) []string {
 		case s.Keyword.Name != "service":
 		case s.No:
 			all = slices.DeleteFunc(all, func(name string) bool { return name == s.Args[0].Text })
-		case s.generated && !slices.Contains(all, s.Service):
+		case s.Generated && !slices.Contains(all, s.Service):
 			all = append(all, s.Service)
 		}
 	}

@@ -14,7 +14,7 @@ const (
 	MaxFile    = 16 << 20 // bytes of all files that are read together
 	MaxDepth   = 16       // files that include one another
 	MaxFiles   = 256      // included files; one that is read twice counts twice
-	maxErrors  = 100
+	MaxErrors  = 100
 
 	// maxStatements bounds the parser's memory; a statement takes about 1.4 KiB.
 	maxStatements = 200_000
@@ -113,3 +113,33 @@ func checkText(word, text string) error {
 // printable reports whether s has no spaces and no ASCII control characters, and so can be one word of
 // a line.
 func printable(s string) bool { return printableLine(s) && !strings.Contains(s, " ") }
+
+// Words returns the words of a statement as they were written, and those of the comment after them.
+func (s *Statement) Words() (words, comment []string) {
+	all := fields(s.Text, " \t")
+	for _, w := range all {
+		words = append(words, w.text)
+	}
+	n := len(withoutComment(all))
+	return words[:n:n], words[n:]
+}
+
+// hashSpellings maps each keyword whose value is free text to advice on how to write a word that begins
+// with #, which would otherwise start a comment.
+var hashSpellings = map[string]string{
+	"respond": `write \x23 for the #`,
+	"health":  `write \x23 for the #`,
+	"track":   `write \x23 for the #`,
+	"header":  "remove the space before it",
+
+	"health_header": "remove the space before it",
+}
+
+// HashSpelling returns advice on how to write a word that begins with # in the statement's value, or "" if
+// that is no free text.
+func (s *Statement) HashSpelling() string {
+	if at := answerAt(s.ArgTexts(0)); s.Keyword.Name == "route" && at > 0 {
+		return hashSpellings[s.Args[at].Text]
+	}
+	return hashSpellings[s.Keyword.Name]
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"pen/internal/base/inet"
 	"pen/state"
 )
 
@@ -53,11 +54,14 @@ func (l *Local) ForAllNodes(host string, found, inUse []netip.Addr) []netip.Addr
 }
 
 // AddressRules say which addresses the servers of some settings cannot have. They are safe for concurrent use.
-type AddressRules struct{ checks checks }
+type AddressRules struct {
+	local  Local
+	byPort map[portKey][]*state.Service // the services that listen on each port
+}
 
 // NewAddressRules returns the rules for the settings v on a node.
 func NewAddressRules(l *Local, v *state.View) *AddressRules {
-	return &AddressRules{checks{Plan: &Plan{View: v, Local: *l}, byPort: servicesByPort(v)}}
+	return &AddressRules{local: *l, byPort: servicesByPort(v)}
 }
 
 // Refusal returns why a server of s cannot be at an address, or nil. It refuses all that `apply` does, this
@@ -67,11 +71,11 @@ func (r *AddressRules) Refusal(s *state.Service, at netip.AddrPort) error {
 	if ip.IsUnspecified() || ip.IsMulticast() || ip == state.Withdrawn {
 		return fmt.Errorf("%v is no address that a server can have", ip)
 	}
-	if Direct(s) && r.checks.directTo(s, ip) {
+	if Direct(s) && r.IsDirectAddress(s, ip) {
 		return fmt.Errorf("%v is the address that clients talk to", ip)
 	}
 	server := &state.Server{IP: ip, Port: at.Port()}
-	if own := r.checks.ownPortsAt(s, server, r.checks.Local.Machine); server.Usable() && len(own) > 0 {
+	if own := r.ownPortsAt(s, server, r.local.Machine); server.Usable() && len(own) > 0 {
 		return fmt.Errorf("%v is %s", at, own[0])
 	}
 	return nil
@@ -88,4 +92,95 @@ func (r *AddressRules) Filter(s *state.Service, port uint16, found []netip.Addr)
 		}
 	}
 	return usable, leftOut
+}
+
+// OwnPortsAt describes the ports of pen at which connections to a server of a service would arrive. It does not
+// look at this machine's addresses, so all nodes get the same answer.
+func (r *AddressRules) OwnPortsAt(of *state.Service, server *state.Server) []string {
+	return r.ownPortsAt(of, server, nil)
+}
+
+// ownPortsAt is OwnPortsAt. With here, a port on the unspecified address also has the addresses of that
+// machine.
+func (r *AddressRules) ownPortsAt(of *state.Service, server *state.Server, here *Machine) (all []string) {
+	port := portKey{number: server.Port}
+	if server.Path() {
+		port = portKey{path: server.Host}
+	}
+	for _, s := range r.byPort[port] {
+		if s = OnPort(s, server.Port); s.Protocol == of.Protocol && r.isOwnListener(server, s.Listen, here) {
+			all = append(all, "pen's own listener "+s.Listen.Text)
+		}
+	}
+	if of.Protocol == state.UDP {
+		return all
+	}
+	for _, own := range []struct{ what, text string }{
+		{"control port", r.local.Control},
+		{"port for metrics", r.local.Metrics},
+		{"web port", r.local.Web},
+	} {
+		if l, ok := ManagementAddress(own.text); ok && serverIsListener(server, l, here) {
+			all = append(all, fmt.Sprintf("pen's own %s %s", own.what, l.Text))
+		}
+	}
+	return all
+}
+
+// serverIsListener reports whether connections to the server would arrive at l. here may be nil.
+func serverIsListener(server *state.Server, l state.Listen, here *Machine) bool {
+	if server.Path() || l.Path() != "" {
+		return server.Path() && server.Host == l.Path()
+	}
+	if l.Text == "" || server.Port != l.Addr.Port() {
+		return false
+	}
+	ip := l.Addr.Addr()
+	return ip == server.IP || (inet.Covers(ip, server.IP) && (server.IP.IsLoopback() || here.has(server.IP)))
+}
+
+// isOwnListener reports whether the server is the listener l, on this node or on a peer with the
+// same configuration. here may be nil.
+func (r *AddressRules) isOwnListener(server *state.Server, l state.Listen, here *Machine) bool {
+	if slices.ContainsFunc(r.local.BoundAddrs(l), func(l state.Listen) bool { return serverIsListener(server, l, here) }) {
+		return true
+	}
+	ip, everywhere := server.IP, l.Addr.Addr()
+	if server.Path() ||
+		(l.Bare() && len(r.local.Virtual()) > 0) ||
+		server.Port != l.Addr.Port() ||
+		!inet.Covers(everywhere, ip) {
+		return false
+	}
+	return r.local.IsVirtual(ip) || slices.ContainsFunc(r.local.Peers, func(p Peer) bool { return p.Addr.Addr() == ip })
+}
+
+// IsDirectAddress reports whether ip is an address at which the DSR service accepts clients.
+func (r *AddressRules) IsDirectAddress(s *state.Service, ip netip.Addr) bool {
+	if s.Listen.Bare() {
+		return r.local.IsVirtual(ip)
+	}
+	return ip.IsValid() && ip == s.Listen.Addr.Addr()
+}
+
+// portKey is a port, whatever its address, or the path of a Unix socket.
+type portKey struct {
+	number uint16
+	path   string
+}
+
+// servicesByPort indexes the listeners. The checks run for every change, so they must not compare
+// each server with each service.
+func servicesByPort(v *state.View) map[portKey][]*state.Service {
+	all := map[portKey][]*state.Service{}
+	for _, s := range v.Services {
+		if s.Listen.Text == "" {
+			continue
+		}
+		for port := range s.ListenPorts() {
+			key := portKey{port, s.Listen.Path()}
+			all[key] = append(all[key], s)
+		}
+	}
+	return all
 }

@@ -45,7 +45,7 @@ func (p *planDraft) numbering(name string) *serviceDraft {
 		}
 		d.seed = &state.Service{}
 		if p.seed != nil {
-			d.seed = serviceOr(p.seed, name)
+			d.seed = ServiceOrEmpty(p.seed, name)
 		}
 		d.used = state.NumbersOf(d.before, d.seed)
 		maps.Copy(d.used, p.written[name])

@@ -10,7 +10,7 @@ var serverTLSKeywords = []Keyword{
 }
 
 // serverTLS reports ssl_servers in a service that cannot use it.
-func (c *checks) serverTLS(s *state.Service) {
+func (c *checkRun) serverTLS(s *state.Service) {
 	if s.ServerTLS.Mode != state.ServerTLSOff && !state.OptServerTLS.HonouredBy(s.Engine()) {
 		c.errorf(position{s.Name, "ssl_servers", 0}, "ssl_servers is for connections that pen makes: not with protocol udp or dsr_if")
 	}

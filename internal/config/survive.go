@@ -16,13 +16,13 @@ var surviveKeyword = notOriginal(onOff(state.OptSurvive, "keep long TCP connecti
 
 // survive warns where `survive` has no effect. That is never an error, since such connections are
 // served as without the keyword.
-func (c *checks) survive(s *state.Service) {
+func (c *checkRun) survive(s *state.Service) {
 	at := position{s.Name, "survive", 0}
 	if !s.Survive || c.broken {
 		return
 	}
 	if why := SurviveObstacle(s, &c.Local); why != "" {
-		if resetsClients(s, &c.Local) {
+		if ResetsClients(s, &c.Local) {
 			c.warnf(at, "survive only resets the clients of a failed holder %s", why)
 		}
 		return
@@ -98,15 +98,15 @@ func staysOnNode(listen state.Listen, l *Local) bool {
 	return listen.Path() != "" || (isSpecific && !slices.Contains(l.Virtual(), a))
 }
 
-// resetsClients reports whether `survive` lets the next holder reset the connections of s that do not survive.
-func resetsClients(s *state.Service, l *Local) bool {
+// ResetsClients reports whether `survive` lets the next holder reset the connections of s that do not survive.
+func ResetsClients(s *state.Service, l *Local) bool {
 	return l.Clustered() && len(l.VIPs) > 0 && s.Protocol == state.TCP && !Direct(s) && !staysOnNode(s.Listen, l)
 }
 
 // withSomethingToSurvive is the need of `survive`. The check of a site file cannot see the virtual addresses.
 func withSomethingToSurvive(s *setting) string {
 	l := &s.all.Local
-	if why := SurviveObstacle(s.Service, l); why != "" && !resetsClients(s.Service, l) && !IsSiteFile(l.File) {
+	if why := SurviveObstacle(s.Service, l); why != "" && !ResetsClients(s.Service, l) && !IsSiteFile(l.File) {
 		return "has no effect " + why
 	}
 	return ""

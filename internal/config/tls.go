@@ -51,7 +51,7 @@ var tlsKeywords = []Keyword{
 			}
 			word := s.Args[0].Text
 			return &Error{
-				Pos: s.at(0), What: fmt.Sprintf("%q for ssl_option", word), Want: textfmt.Or(tlsOptions), Hint: nearest(word, tlsOptions),
+				Pos: s.ArgPos(0), What: fmt.Sprintf("%q for ssl_option", word), Want: textfmt.Or(tlsOptions), Hint: nearest(word, tlsOptions),
 			}
 		},
 		ops:    tlsOptionOps,
@@ -79,7 +79,7 @@ func certificateKeyword() Keyword {
 		if s.AsksValue() {
 			return nil, nil
 		}
-		paths := s.texts(0)
+		paths := s.ArgTexts(0)
 		for i := range paths {
 			paths[i] = s.fileName(paths[i])
 		}
@@ -95,10 +95,10 @@ const maxProtocolName = 255
 func alpnKeyword() Keyword {
 	k := textKeyword(state.OptALPN, Arg{Name: "LIST", Type: TypeText, public: true}, "protocols that TLS clients may choose, preferred first")
 	k.check = func(s *Statement) *Error {
-		for _, list := range s.texts(0) {
+		for _, list := range s.ArgTexts(0) {
 			for name := range strings.SplitSeq(list, ",") {
 				if name == "" || len(name) > maxProtocolName {
-					return &Error{Pos: s.at(0), What: fmt.Sprintf("%q for ssl_alpn", list), Want: "names of protocols with commas between them"}
+					return &Error{Pos: s.ArgPos(0), What: fmt.Sprintf("%q for ssl_alpn", list), Want: "names of protocols with commas between them"}
 				}
 			}
 		}
@@ -145,7 +145,7 @@ func tlsKeyword(s *state.Service) string {
 }
 
 // tls reports TLS settings that conflict.
-func (c *checks) tls(s *state.Service) {
+func (c *checkRun) tls(s *state.Service) {
 	t := s.TLS
 	if !t.Enabled() {
 		return
@@ -157,11 +157,11 @@ func (c *checks) tls(s *state.Service) {
 	}
 	if t.Client != state.ClientCertificateOff && t.CAFile+t.CAPath+t.SNIPath == "" && s.Listen.Text != "" && !c.broken {
 		what := "ssl_client_certificate needs the clients' CAs, since the system's admit nobody: name them with ssl_ca_file, or -G"
-		c.findings = append(c.findings, c.fault(c.positions[position{s.Name, "ssl_client_certificate", 0}], inService(s.Name, what)))
+		c.findings = append(c.findings, c.fault(c.positions[position{s.Name, "ssl_client_certificate", 0}], InService(s.Name, what)))
 	}
 	if _, err := ciphers.Parse(t.Ciphers); err != nil {
 		at := c.positions[position{s.Name, "ssl_ciphers", 0}]
-		c.findings = append(c.findings, c.fault(at, inService(s.Name, "ssl_ciphers: "+err.Error())))
+		c.findings = append(c.findings, c.fault(at, InService(s.Name, "ssl_ciphers: "+err.Error())))
 	}
 	for protocol := range strings.SplitSeq(s.ALPN, ",") {
 		if s.HTTP.Heads && !slices.Contains([]string{"", "h2", "http/1.1", "http/1.0"}, protocol) {

@@ -101,7 +101,7 @@ var trackKeywords = []Keyword{
 		public: publicTrack,
 		check:  checkTrack,
 		set: func(s *Statement, l *Local) {
-			if t, _, err := parseTrack(s.texts(0)); err == nil {
+			if t, _, err := parseTrack(s.ArgTexts(0)); err == nil {
 				l.Tracking.Tracks = append(slices.Clip(l.Tracking.Tracks), t)
 			}
 		},
@@ -179,11 +179,11 @@ func checkTrack(s *Statement) *Error {
 	if len(s.Args) == 0 {
 		return nil
 	}
-	_, at, err := parseTrack(s.texts(0))
+	_, at, err := parseTrack(s.ArgTexts(0))
 	if err == nil {
 		return nil
 	}
-	e := &Error{Pos: s.at(at), What: "track: " + err.Error()}
+	e := &Error{Pos: s.ArgPos(at), What: "track: " + err.Error()}
 	if at == 0 {
 		e.Want, e.Hint = trackForm, nearest(s.Args[0].Text, []string{"exec", "link"})
 	}
@@ -267,7 +267,7 @@ func trackAddress(text string) (string, error) {
 }
 
 // tracks finds tracked checks that can not pass.
-func (c *checks) tracks() {
+func (c *checkRun) tracks() {
 	t := c.Local.Tracking
 	if c.broken || len(t.Tracks) == 0 {
 		return

@@ -7,7 +7,7 @@ import (
 )
 
 // transparent reports `transparent` on a system other than Linux, and warns if `source` overrides it.
-func (c *checks) transparent(s *state.Service) {
+func (c *checkRun) transparent(s *state.Service) {
 	if s.Transparent && runtime.GOOS != "linux" {
 		c.errorf(position{s.Name, "transparent", 0},
 			"transparent: only Linux lets a program connect from an address that is not its own; the servers see pen's, or that of source")

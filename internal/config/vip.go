@@ -145,14 +145,14 @@ func linkName(text string) bool {
 }
 
 func addVIP(s *Statement, l *Local) {
-	if v, err := parseVIP(s.texts(0)); err == nil {
+	if v, err := parseVIP(s.ArgTexts(0)); err == nil {
 		l.VIPs = append(l.VIPs[:len(l.VIPs):len(l.VIPs)], v) // copy: the array is shared
 	}
 }
 
 func vipReply(s *Statement, _ *state.View, l *Local) string {
 	if len(s.Args) > 0 {
-		return line(strings.Join(s.texts(0), " "))
+		return line(strings.Join(s.ArgTexts(0), " "))
 	}
 	var b strings.Builder
 	for _, v := range l.VIPs {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -30,7 +31,13 @@ var weightedRoundRobinKeyword = Keyword{
 // `weight` the original's rule applies, even to weights set before it was turned on.
 
 // explicitWeights is the set of servers whose weight was set explicitly, even to 0.
-type explicitWeights map[position]bool
+type explicitWeights map[serverID]bool
+
+// A serverID identifies a server by its number, or else by its name.
+type serverID struct {
+	service, name string
+	number        int
+}
 
 // record adds the servers whose weight ops set explicitly. s may be nil.
 func (e explicitWeights) record(v *state.View, s *Statement, ops []state.Op) {
@@ -38,7 +45,7 @@ func (e explicitWeights) record(v *state.View, s *Statement, ops []state.Op) {
 		if o, ok := o.(state.SetServer); ok &&
 			o.Fields&state.FieldWeight != 0 &&
 			(s == nil || s.spec == nil || s.spec.hasWeight()) {
-			e[serverPlace(o.Service, serviceOr(v, o.Service).Numbers.Of(o.Index))] = true
+			e[numberedServer(o.Service, ServiceOrEmpty(v, o.Service).Numbers.Of(o.Index))] = true
 		}
 	}
 }
@@ -48,26 +55,26 @@ func (e explicitWeights) record(v *state.View, s *Statement, ops []state.Op) {
 func (e explicitWeights) useNames(v *state.View, assigned map[string]state.Assigned) {
 	for _, s := range v.Services {
 		for slot := range assigned[s.Name].Servers {
-			if at, server := serverPlace(s.Name, s.Numbers.Of(slot)), s.Server(slot); e[at] &&
+			if at, server := numberedServer(s.Name, s.Numbers.Of(slot)), s.Server(slot); e[at] &&
 				server != nil &&
 				server.Name != "" {
 				delete(e, at)
-				e[position{s.Name, "server " + server.Name, 0}] = true
+				e[serverID{service: s.Name, name: server.Name}] = true
 			}
 		}
 	}
 }
 
 func (e explicitWeights) has(s *state.Service, slot int) bool {
-	return e[serverPlace(s.Name, s.Numbers.Of(slot))] ||
-		e[position{s.Name, "server " + s.Servers[slot].Name, 0}]
+	name := s.Servers[slot].Name
+	return e[numberedServer(s.Name, s.Numbers.Of(slot))] || (name != "" && e[serverID{service: s.Name, name: name}])
 }
 
-func serverPlace(service string, index int) position {
-	if service == "" {
-		service = state.DefaultService
-	}
-	return position{service, "server", index}
+// StatesWeight reports whether a statement has set the weight of the server in a slot of s, even to 0.
+func (p *Plan) StatesWeight(s *state.Service, slot int) bool { return p.explicitWeights.has(s, slot) }
+
+func numberedServer(service string, number int) serverID {
+	return serverID{service: cmp.Or(service, state.DefaultService), number: number}
 }
 
 // hasWeight reports whether the text names a weight.
@@ -85,11 +92,11 @@ func (e explicitWeights) implicitOps(v *state.View, ops []state.Op) (more []stat
 		return nil // the error is reported elsewhere
 	}
 	for _, s := range after.Services {
-		before := serviceOr(v, s.Name)
-		if !usesWeights(s) {
+		before := ServiceOrEmpty(v, s.Name)
+		if !UsesWeights(s) {
 			continue
 		}
-		first := !usesWeights(before)
+		first := !UsesWeights(before)
 		for i := range s.Servers {
 			server, was := &s.Servers[i], before.Server(i)
 			fresh := was == nil || was.Address == (state.Address{}) || was.Weight > 0
@@ -102,37 +109,37 @@ func (e explicitWeights) implicitOps(v *state.View, ops []state.Op) (more []stat
 }
 
 // neverChosen warns about servers that are never selected because of an explicit weight of 0.
-func (c *checks) neverChosen(s *state.Service) {
-	if !usesWeights(s) {
+func (c *checkRun) neverChosen(s *state.Service) {
+	if !UsesWeights(s) {
 		return
 	}
 	for i := range s.Servers {
-		at := serverPlace(s.Name, i)
-		if server := &s.Servers[i]; server.Usable() && server.Weight == 0 && c.explicitWeights.has(s, i) {
+		at := position{s.Name, "server", i}
+		if server := &s.Servers[i]; server.Usable() && server.Weight == 0 && c.StatesWeight(s, i) {
 			c.warnf(at, "server %d has weight 0 and others have one: it gets no new clients", i)
 		}
 	}
 }
 
 // ignoredWeights reports weights that differ although the method does not look at them.
-func (c *checks) ignoredWeights(s *state.Service) {
+func (c *checkRun) ignoredWeights(s *state.Service) {
 	why := "write `balance weighted_roundrobin`, or remove them"
 	switch {
 	case Direct(s), s.Prio && len(s.Discoveries) > 0:
 		return
 	case s.Prio:
 		why = "prio is on; remove them"
-	case s.TakesWeightedTurns(), s.Weight, s.LeastConn, s.HashesKey(), usesWeights(s) && s.HTTP.Cookie == "":
+	case s.TakesWeightedTurns(), s.Weight, s.LeastConn, s.HashesKey(), UsesWeights(s) && s.HTTP.Cookie == "":
 		return
 	}
 	i := slices.IndexFunc(s.Servers, func(v state.Server) bool { return hasAddress(&v) && v.Weight > 0 })
 	if i >= 0 && slices.ContainsFunc(s.Servers, func(v state.Server) bool { return hasAddress(&v) && v.Weight != s.Servers[i].Weight }) {
-		c.mismatchf(true, serverPlace(s.Name, i), "the servers' weights have no effect: %s", why)
+		c.mismatchf(true, position{s.Name, "server", i}, "the servers' weights have no effect: %s", why)
 	}
 }
 
 // weightedRoundRobin reports keywords that conflict with weighted_roundrobin.
-func (c *checks) weightedRoundRobin(s *state.Service) {
+func (c *checkRun) weightedRoundRobin(s *state.Service) {
 	switch at := (position{s.Name, "weighted_roundrobin", 0}); {
 	case s.WeightedRoundRobin == state.WeightedOff:
 	case s.Prio:
@@ -144,14 +151,14 @@ func (c *checks) weightedRoundRobin(s *state.Service) {
 	}
 }
 
-// usesWeights reports whether s balances by hash or weighted round robin, and has a server with a weight.
-func usesWeights(s *state.Service) bool {
+// UsesWeights reports whether s balances by hash or weighted round robin, and has a server with a weight.
+func UsesWeights(s *state.Service) bool {
 	hashed := (s.Hash == state.HashOn || s.Hash == state.HashMachine) && !s.LeastConn && !s.Weight && !s.Prio
-	return (hashed || s.TakesWeightedTurns()) && hasWeights(s)
+	return (hashed || s.TakesWeightedTurns()) && HasWeights(s)
 }
 
-// hasWeights reports whether a server of s has a weight. Discovered servers always have one.
-func hasWeights(s *state.Service) bool {
+// HasWeights reports whether a server of s has a weight. Discovered servers always have one.
+func HasWeights(s *state.Service) bool {
 	return len(s.Discoveries) > 0 || slices.ContainsFunc(s.Servers, func(v state.Server) bool { return v.Weight > 0 })
 }
 

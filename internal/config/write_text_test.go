@@ -170,7 +170,7 @@ func TestWhatIsWrittenReadsBackAsTheSameState(t *testing.T) {
 			t.Fatalf("written again, it differs: %v\n%s", err, again.String())
 		}
 		b.Reset()
-		if err := WriteBrief(&b, m.View(), Local{}); err != nil {
+		if err := WriteBrief(&b, m.View(), Local{}, CommentOutIdle); err != nil {
 			t.Fatal(err)
 		}
 		if statements, err = ParseReader("brief", strings.NewReader(strings.ReplaceAll(b.String(), idlePrefix, ""))); err == nil {
@@ -207,7 +207,7 @@ emergency 10.0.1.9:25
 `
 	p := plan(t, read(t, file))
 	var b strings.Builder
-	if err := WriteBrief(&b, begun(t, p), p.Local); err != nil {
+	if err := WriteBrief(&b, begun(t, p), p.Local, CommentOutIdle); err != nil {
 		t.Fatal(err)
 	}
 	equal(t, "brief", b.String(), file)

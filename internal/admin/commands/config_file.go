@@ -61,5 +61,5 @@ func (h *Handler) write(_ context.Context, r request) error {
 
 // config prints the settings in force as a configuration file.
 func (h *Handler) config(_ context.Context, r request) error {
-	return config.WriteBrief(r.w, h.State.View(), *h.Local())
+	return config.WriteBrief(r.w, h.State.View(), *h.Local(), config.CommentOutIdle)
 }

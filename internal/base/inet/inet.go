@@ -60,3 +60,9 @@ func number(s string) string {
 
 // isDigit reports whether c is a decimal digit.
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
+
+// Covers reports whether a listener on a receives traffic for b. The IPv6 wildcard address includes
+// IPv4.
+func Covers(a, b netip.Addr) bool {
+	return a == b || (a.IsUnspecified() && (a.Is6() || b.Is4()))
+}
