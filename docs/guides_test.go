@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
+	"pen/internal/config/checks"
 )
 
 func TestREADMELinksToEveryPage(t *testing.T) {
@@ -42,7 +43,7 @@ func TestEveryLineOfAnExampleActs(t *testing.T) {
 					t.Fatal(err)
 				}
 				found++
-				for _, f := range (config.Checker{}).Examine(plan, statements) {
+				for _, f := range (checks.Checker{}).Examine(plan, statements) {
 					if f.Idle || f.Strict || strings.Contains(f.What, "no effect on routed") || strings.Contains(f.What, " skips ") {
 						t.Errorf("%s: %s in\n%s", page, f.What, example)
 					}

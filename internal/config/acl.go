@@ -240,55 +240,18 @@ func clearLists(statements []Statement) []state.Op {
 	return ops
 }
 
-// list checks a reference to an access list. List 0 is the default and may be empty.
-func (c *checkRun) list(at position, what string, l state.List) {
-	list := c.View.List(l)
-	c.listExists(at, what, l, "be let in")
-	switch {
-	case l.Name == "" && list == nil:
-		c.warnf(at, "%s %d: there are lists 0 to %d, and those with names", what, l.Number, state.ACLs-1)
-	case l != state.Numbered(0) && list != nil && len(list.Entries) == 0:
-		opens := at.word != "control_acl" && !IsClassicList(c.View, l) && !c.broken
-		c.reportf(opens, at, "access list %v is empty, so it permits everybody: give it an entry, or name list 0", l)
-	}
-}
-
-// listExists reports a reference to a named list that does not exist. nobody completes the message
-// "and nobody would ...".
-func (c *checkRun) listExists(at position, what string, l state.List, nobody string) {
-	if l.Name != "" && c.View.List(l) == nil && !c.broken {
-		c.errorf(at, "%s %v: there is no access list of that name, and nobody would %s", what, l, nobody)
-	}
-}
-
-// lists checks the access lists and the references to them.
-func (c *checkRun) lists() {
-	for _, s := range c.View.Services {
-		c.list(position{s.Name, "client_acl", 0}, "client_acl", s.ClientACL)
-	}
-	c.list(position{"", "control_acl", 0}, "control_acl", c.View.Global.ControlACL)
-	for i := range c.View.ACL {
-		c.listEntries(state.Numbered(i))
-	}
-	for _, l := range c.View.Named {
-		c.listEntries(state.List{Name: l.Name})
-	}
-}
-
-// countries checks the countries of a list.
-func (c *checkRun) countries(l state.List, entries []state.ACLEntry) {
-	seen := map[string]bool{}
-	for i := range entries {
-		code := entries[i].Country
-		if code == "" || seen[code] {
-			continue
-		}
-		seen[code] = true
-		if what := countryWarning(code); what != "" {
-			c.warnf(listPosition(l), "access list %v: country %s %s", l, code, what)
+// DeniesCountries reports whether a list in use has a `deny country` entry, whose clients get in while there
+// is no database.
+func DeniesCountries(v *state.View) bool {
+	isCountryDeny := func(e state.ACLEntry) bool { return e.Country != "" && !e.Permit }
+	seen := map[state.List]bool{}
+	for _, s := range v.Services {
+		for _, l := range s.OpenableLists() {
+			if !seen[l] && slices.ContainsFunc(EntriesOf(v, l), isCountryDeny) {
+				return true
+			}
+			seen[l] = true
 		}
 	}
-	if len(seen) > 0 && c.View.Global.GeoIPDB == "" {
-		c.reportf(c.isUsed(l), listPosition(l), "access list %v: country entries match nobody without a database: name one with `geoip_db FILE`", l)
-	}
+	return false
 }

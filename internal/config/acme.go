@@ -95,19 +95,3 @@ func acmeLines(v *state.View) (all []settingLine) {
 	}
 	return append(all, settingLine{fmt.Sprint("acme_dns_delay ", v.Global.ACME.DNSDelay), "acme_dns_delay"})
 }
-
-// acme reports what keeps a service's certificates from being ordered or kept.
-func (c *checkRun) acme(s *state.Service) {
-	at := position{s.Name, "acme", 0}
-	switch n := len(c.View.ACMENames()); {
-	case s.TLS.ACME == "" || s.Listen.Text == "":
-	case c.View.Global.ACME.Account == "":
-		c.errorf(at, "acme needs acme_account EMAIL, which accepts the terms of the CA")
-	case c.View.Global.ACME.DNS == state.DNSProvider{} && slices.ContainsFunc(s.ACMENames(), state.IsWildcard):
-		c.errorf(at, "acme: a wildcard needs a DNS challenge: add acme_dns")
-	case n > state.MaxACMENames:
-		c.errorf(at, "acme: the services have %d names, and the limit is %d", n, state.MaxACMENames)
-	case c.Local.DataDir == "" && !c.Local.Clustered():
-		c.warnf(at, "acme without data_dir orders new certificates at each start, and Let's Encrypt issues five a week for a name: add data_dir")
-	}
-}

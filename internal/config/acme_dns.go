@@ -65,10 +65,3 @@ func checkDNSProvider(s *Statement) *Error {
 	}
 	return nil
 }
-
-// acmeDNS reports the settings of dns-01 that do not fit together.
-func (c *checkRun) acmeDNS() {
-	if a := c.View.Global.ACME; a.DNS.Host != "" && a.DNSKeyFile == "" {
-		c.errorf(position{word: "acme_dns"}, "acme_dns rfc2136 needs acme_dns_key_file FILE")
-	}
-}

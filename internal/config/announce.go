@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"net/netip"
@@ -182,79 +181,4 @@ func (m Membership) HasHolder() bool { return len(m.VIPs) > 0 || m.Announce.Prog
 func (l *Local) RoutesUntracked() bool {
 	return l.Announce.Table != 0 &&
 		!slices.ContainsFunc(l.Tracking.Tracks, func(t Track) bool { return t.Link == "" && t.Address == "" })
-}
-
-// announce checks `announce route` and `announce exec`. It refuses the settings that work, or are safe,
-// only with ARP.
-func (c *checkRun) announce() {
-	l, at := &c.Local, position{word: "announce"}
-	if l.Announce.ByARP() {
-		return
-	}
-	how := "announce " + l.Announce.Method()
-	if l.Fallback() && (len(l.Anycast) == 0 || l.QuorumLoss != "") {
-		c.errorf(at, "%s: fallback decides by ARP, and without it both of two peers could hold the addresses: add a witness on a third machine, or set `quorum_loss hold`", how)
-	}
-	if cmp.Or(l.Gateway, "auto") != "auto" {
-		c.errorf(position{word: "gateway"}, "gateway is for fallback, which needs ARP: remove it, or %s", how)
-	}
-	for _, s := range c.View.Services {
-		if Direct(s) {
-			c.errorf(position{s.Name, "dsr_if", 0}, "dsr_if answers ARP for its address, and cannot be combined with %s", how)
-		}
-	}
-	if l.Announce.Table == 0 {
-		return
-	}
-	if len(l.Virtual()) == 0 && !c.broken {
-		c.errorf(at, "announce route has nothing to announce: add `vip ADDR/32` or `anycast ADDR`")
-	} else if l.RoutesUntracked() && !c.broken {
-		c.warnf(at, "announce route without `track exec`: a node whose BGP session is down counts as serving; track /usr/share/pen/routing/bgp-session")
-	}
-	for i, v := range l.VIPs {
-		at, ip := position{"", "vip", i}, v.Prefix.Addr()
-		if ip.IsLinkLocalUnicast() {
-			c.errorf(at, "vip %s is link-local, and no router forwards to it: it needs `announce arp`", ip)
-		} else if !v.Prefix.IsSingleIP() {
-			c.errorf(at, "vip %s: with announce route, neighbours in that subnet are not told when the address moves: take one outside all subnets, and write it as /%d", v.Prefix, ip.BitLen())
-		}
-	}
-}
-
-// anycast checks the addresses that all nodes serve at once.
-func (c *checkRun) anycast() {
-	l, first := &c.Local, position{word: "anycast"}
-	if len(l.Anycast) == 0 {
-		return
-	}
-	if l.Announce.Table == 0 && !c.broken {
-		c.errorf(first, "anycast needs `announce route TABLE`: only a router can spread an address over several nodes")
-	}
-	if len(l.VIPs) > 0 {
-		c.errorf(first, "anycast cannot be combined with vip: either all nodes serve or one does; run a second instance for the other addresses")
-	}
-	if l.Tracking.Serve {
-		c.errorf(position{word: "track_all_down"}, "track_all_down serve cannot be combined with anycast, where each node decides by itself")
-	}
-	for i, ip := range l.Anycast {
-		switch at := (position{"", "anycast", i}); {
-		case slices.ContainsFunc(l.Peers, func(p Peer) bool { return p.Addr.Addr() == ip }):
-			c.errorf(at, "anycast %s is the address of a peer", ip)
-		case slices.Contains(l.Anycast[:i], ip):
-			c.errorf(at, "anycast %s is given twice", ip)
-		case i == MaxVIPs:
-			c.errorf(at, "more than %d anycast addresses", MaxVIPs)
-		}
-	}
-	for _, s := range c.View.Services {
-		if len(s.Servers) > 1 && s.RemembersClients() && (s.Hash == state.HashOff || s.TakesWeightedTurns() || s.Weight || s.Prio) {
-			c.warnf(position{s.Name, "listen", 0}, "anycast without hash, or with weight or prio: a new client that reaches two nodes at once may get two servers, until the nodes have told each other")
-		}
-		if s.Transparent && !s.Source.IsValid() {
-			c.errorf(position{s.Name, "transparent", 0}, "transparent cannot be combined with anycast: a server's replies may be routed to another node; use proxy_out")
-		}
-		if slices.Contains(l.Anycast, s.Source) {
-			c.errorf(position{s.Name, "source", 0}, "source %s is an anycast address: a server's replies may be routed to another node", s.Source)
-		}
-	}
 }

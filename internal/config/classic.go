@@ -49,7 +49,5 @@ func (s *Statement) isClassicServer() bool {
 	return !isName(s.Args[0].Text)
 }
 
-// areClassic reports whether there are statements, and the classic pen accepts all of them.
-func areClassic(statements []Statement) bool {
-	return len(statements) > 0 && !slices.ContainsFunc(statements, func(s Statement) bool { return !s.IsClassic() })
-}
+// IsClassicList reports whether the classic pen could have the list, whose rules then stay.
+func IsClassicList(v *state.View, l state.List) bool { return l.Name == "" && len(v.Services) == 1 }

@@ -21,22 +21,6 @@ var clientLimitKeywords = []Keyword{
 	withNoList(state.OptClientExempt, state.OptClientExemptList, notOriginal(listKeyword(state.OptClientExempt, state.OptClientExemptList, "access list of clients that are exempt from the limits per client"))),
 }
 
-// clientLimits reports a limit that limits nothing, and an exemption list that exempts every client.
-func (c *checkRun) clientLimits(s *state.Service) {
-	l := &s.ClientLimits
-	exempt := position{s.Name, "client_exempt_acl", 0}
-	limited := l.Any() || s.LimitsRequests()
-	if !l.Exempt.None() {
-		c.listExists(exempt, "client_exempt_acl", l.Exempt, "be without limits")
-		if list := c.View.List(l.Exempt); list != nil && len(list.Entries) == 0 && limited {
-			c.refusef(exempt, "access list %v is empty, so it permits everybody, and nobody has limits: add entries, or remove client_exempt_acl", l.Exempt)
-		}
-	}
-	if limited && c.hasConnMax(s) && l.ConnMax >= s.ConnMax {
-		c.warnf(position{s.Name, "client_conn_max", 0}, "client_conn_max %d: one client can take all %d connections of the service", l.ConnMax, s.ConnMax)
-	}
-}
-
 // lacksEntrysConnMax reports whether s has `conn_max auto`, but gets clients from a service that has a number and
 // no servers.
 func lacksEntrysConnMax(v *state.View, s *state.Service) bool {
@@ -50,20 +34,4 @@ func lacksEntrysLimit(v *state.View, s *state.Service) bool {
 	return s.ClientLimits.ConnMax == 0 && slices.ContainsFunc(v.Services, func(from *state.Service) bool {
 		return from.ClientLimits.ConnMax > 0 && from.Listen.Text != "" && slices.Contains(v.Reachable(from), s)
 	})
-}
-
-// declinedLimits returns the commands `no client_conn_max` and `conn_max auto` in the audit log of v. Such a
-// command may change no setting, but decides for a route's target as that line does.
-func declinedLimits(v *state.View) map[position]bool {
-	declined := map[position]bool{}
-	for _, change := range v.Changes() {
-		ops := change.Ops()
-		if len(ops) != 1 {
-			continue
-		}
-		if set, ok := ops[0].(state.Set); ok && (set.Option == state.OptClientConnMax || set.Option == state.OptConnMax) && set.Value.Int() == 0 {
-			declined[position{set.Service, set.Option.String(), 0}] = true
-		}
-	}
-	return declined
 }

@@ -58,32 +58,3 @@ func TestClientLimitMistakes(t *testing.T) {
 		}
 	}
 }
-
-func TestClientLimitWarnings(t *testing.T) {
-	for text, want := range map[string]string{
-		"client_prefix 24 56":                                         "client_prefix has no effect without client_conn_max and client_rate",
-		"client_rate 5/1\nclient_exempt_acl 1":                        "access list 1 is empty, so it permits everybody, and nobody has limits",
-		"client_rate 5/1\nclient_exempt_acl nowhere":                  "there is no access list of that name, and nobody would be without limits",
-		"conn_max 100\nclient_conn_max 100":                           "one client can take all 100 connections",
-		"client_rate 5/1\nacl 1 permit 10.0.0.1\nclient_exempt_acl 1": "",
-		"request_rate 5/1":                                            "request_rate needs http",
-		"http\nrequest_rate 5/1 count\nclient_prefix 24 56":           "",
-		"acl 1 permit 10.0.0.1\nclient_from A 1":                      "client_from needs http",
-		"http\nacl 1 permit 10.0.0.1\nclient_from A 1":                "",
-		"http\nacl 1 deny 10.0.0.1\nclient_from A 1":                  "needs an access list with a permit entry",
-		"http\nclient_from A nowhere":                                 "acl nowhere permit ADDRESS",
-		"http\nacl 1 permit 0.0.0.0/0\nclient_from A 1":               "a client can claim any address",
-		"service routed\nclient_from A 1":                             "client_from has no effect without listen",
-		"queue_timeout 5":                                             "queue_timeout has no effect without queue",
-		"queue 5":                                                     "no server has a max, so none is ever full",
-		"queue 5\nprotocol udp":                                       "queue has no effect with protocol udp",
-		"server 0 max 10\nqueue 500\nconn_max 500":                    "each queued client also uses one of the 500 slots of conn_max",
-		"server 0 max 10\nqueue 5":                                    "",
-	} {
-		all, _ := findingsOf(t, Checker{}, "listen 80\nserver 0 address 10.0.0.1 port 80\n"+text)
-		got := strings.Join(all, "\n")
-		if want == "" && got != "" || !strings.Contains(got, want) {
-			t.Errorf("%s: got %q, want %q", text, got, want)
-		}
-	}
-}

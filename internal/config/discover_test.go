@@ -1,7 +1,6 @@
 package config
 
 import (
-	"slices"
 	"strings"
 	"testing"
 )
@@ -9,7 +8,7 @@ import (
 func TestDiscoverIsSavedAsItWasMeant(t *testing.T) {
 	p := plan(t, read(t, "listen 80\ndiscover App.Test. prio 4 slots 2-3 weight 3 hard 2 max 1 family ipv6 port 81\ndiscover _a._tcp.test slots 0-1\ndiscover b slots 7-7\nno discover b\n"))
 	var b strings.Builder
-	if err := WriteBrief(&b, p.View, p.Local, CommentOutIdle); err != nil {
+	if err := WriteBrief(&b, p.View, p.Local, keepIdle); err != nil {
 		t.Fatal(err)
 	}
 	const want = "discover _a._tcp.test slots 0-1\ndiscover app.test. port 81 slots 2-3 family ipv6 max 1 hard 2 weight 3 prio 4\n"
@@ -36,19 +35,6 @@ func TestMistakesInDiscover(t *testing.T) {
 	} {
 		if _, err := ParseReader("pen.conf", strings.NewReader("discover "+text+"\n")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
-		}
-	}
-}
-
-func TestSlotsHaveOneOwner(t *testing.T) {
-	for text, want := range map[string]string{
-		"discover b.test slots 3-5":        "slot 3 also belongs to discover a.test",
-		"server 2 address 10.0.0.1 port 1": "server 2 is within slots 0-3",
-	} {
-		c := checkRun{Plan: plan(t, read(t, "discover a.test slots 0-3\n"+text+"\n"))}
-		c.discoveries(c.View.Service(""))
-		if !slices.ContainsFunc(c.findings, func(f Finding) bool { return f.Severity == SeverityError && strings.Contains(f.What, want) }) {
-			t.Errorf("%s: got %v, want %q", text, c.findings, want)
 		}
 	}
 }

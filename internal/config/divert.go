@@ -81,14 +81,3 @@ func divertLines(s *state.Service) (all []string) {
 	}
 	return all
 }
-
-// withOwnServers is the need of `divert`, which takes only requests for the service's own servers.
-func withOwnServers(s *setting) string {
-	if s.Serverless() && s.Emergency == nil {
-		return "has no effect without servers, since it takes only the requests for them, and none that a route matches: remove it, and restrict the route's target itself"
-	}
-	if s.HTTP.AnswersAll() {
-		return "has no effect, since this service answers every request itself"
-	}
-	return withClientsLeft(s)
-}

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -37,25 +36,6 @@ func withUnit(line string) string {
 		return line + "s"
 	}
 	return line
-}
-
-// bareTimes refuses the times that need a unit. A classic option has none, and `write` means seconds.
-func (c *checkRun) bareTimes(statements []Statement) {
-	reported := map[Pos]bool{} // a line of `defaults` has a copy in each service
-	for i := range statements {
-		s := &statements[i]
-		isExempt := s.Generated || s.IsClassicArgument() || reported[s.Pos]
-		if isExempt || len(s.Args) != 1 || !s.Keyword.LacksUnit(s.Args[0].Text) {
-			continue
-		}
-		words, _ := s.Words() // Args has the time in seconds, however it was written
-		if value := words[len(words)-1]; s.Keyword.LacksUnit(value) {
-			reported[s.Pos] = true
-			taken, _ := time.ParseDuration(value + "s") // 0 if it is out of range
-			what := fmt.Sprintf("%s %s would be %v: write %[2]sms, or %[2]ss", s.Keyword.Name, value, taken)
-			c.findings = append(c.findings, c.finding(true, s.Pos, what))
-		}
-	}
 }
 
 // convertUnit replaces a time that is written with a unit, such as 5m, by the plain number that the

@@ -1,8 +1,6 @@
 package config
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 	"testing"
 )
@@ -64,40 +62,5 @@ func TestBanAcceptsUnits(t *testing.T) {
 			t.Fatal(r.errs)
 		}
 		equal(t, text, r.statements[0].Args[1].Int, want)
-	}
-}
-
-func TestATimeThatLooksLikeMillisecondsNeedsItsUnit(t *testing.T) {
-	const site = "cluster a; cluster_key k; peers 10.0.0.11 10.0.0.12; vip 10.0.0.10/24; track 81 tcp; service a; listen 80; http; health tcp; server a 10.0.0.1:80; "
-	for keyword, lowest := range map[string]int{
-		"timeout": 100, "health_interval": 100, "health_fast_interval": 100, "health_timeout": 100,
-		"track_interval": 100, "track_fast_interval": 100, "track_timeout": 100, "response_timeout": 1000,
-	} {
-		bare := fmt.Sprint(keyword, " ", lowest)
-		got, report := findingsOf(t, Checker{}, site+bare+" # from haproxy")
-		if want := fmt.Sprintf("write %dms, or %[1]ds", lowest); len(got) != 1 || !strings.HasSuffix(got[0], want) || len(report.Strict()) != 1 {
-			t.Errorf("%s: got %q, want a fault that says %q", bare, got, want)
-		}
-		for _, line := range []string{bare + "s", bare + "0ms", fmt.Sprint(keyword, " ", lowest-1), "idle_timeout 5000"} {
-			if got, _ := findingsOf(t, Checker{}, site+line); got != nil {
-				t.Errorf("%s: got %q, want no finding", line, got)
-			}
-		}
-		p := planOf(t, site+bare+"s")
-		var draft Draft
-		var saved, brief, drafted strings.Builder
-		added := draft.Add("", strings.Fields(bare)...)
-		_, err := draft.WriteTo(&drafted)
-		if err := errors.Join(added, err, Write(&saved, p.View, p.Local, noon), WriteBrief(&brief, p.View, p.Local, CommentOutIdle)); err != nil {
-			t.Fatal(err)
-		}
-		for _, text := range []string{saved.String(), brief.String(), drafted.String()} {
-			if !strings.Contains("\n"+text, "\n"+bare+"s\n") {
-				t.Errorf("want %ss in\n%s", bare, text)
-			}
-		}
-	}
-	if got, report := findingsOf(t, Checker{}, "listen 80; server 0 address 10.0.0.1 port 80; timeout 5000"); len(got) != 1 || !report.OK() {
-		t.Errorf("a classic file: got %v, want a warning", report)
 	}
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"strings"
 	"testing"
 
 	"pen/state"
@@ -23,30 +22,6 @@ func TestEachStatusHasItsPage(t *testing.T) {
 		}
 	}
 	equal(t, "public files", planned(t, allPages).Local.PublicFiles, []string{"/a", "/b", "/c"})
-}
-
-func TestFindingsAboutPagesAndCheckHeaders(t *testing.T) {
-	const checked = "health http /\n"
-	for text, want := range map[string]string{
-		"http\nerror_page 502 /a\nerror_page 503 /a":                "",
-		"http\nerror_page 502 /a\nno error_page\nerror_page 502 /b": "",
-		"http\nerror_page 502 /a\nerror_page 502 /b":                "error_page 502 is set twice",
-		"error_page 504 /a": "error_page has no effect without http",
-		checked + "health_header A b\nhealth_header C d":    "",
-		checked + "health_header A b\nhealth_header a c":    "health_header a is set twice",
-		checked + "health_header A b #c":                    "begins a comment",
-		"health tcp\nhealth_header A b":                     "health_header has no effect on health tcp",
-		"health tcp\nhealth_header A b\nno health_header a": "",
-	} {
-		statements := read(t, "listen 10.0.0.10:80\nserver 0 address 10.0.0.21 port 80\n"+text+"\n")
-		got := ""
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
-			got += f.What
-		}
-		if !strings.Contains(got, want) || (want == "" && got != "") {
-			t.Errorf("%q: got %q, want %q", text, got, want)
-		}
-	}
 }
 
 func TestAnOptionOverridesOnlyItsOwnSavedPage(t *testing.T) {

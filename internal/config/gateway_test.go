@@ -28,18 +28,3 @@ func TestSeveralGateways(t *testing.T) {
 		}
 	}
 }
-
-func TestAGatewayMustOutlastANode(t *testing.T) {
-	const pair = "peers 10.0.0.11 10.0.0.12; "
-	for text, want := range map[string]int{
-		pair + "gateway 10.0.0.12":                                       1,
-		pair + "gateway 10.0.0.1 10.0.0.10":                              1,
-		pair + "gateway 10.0.0.1 10.0.0.2":                               0,
-		"peers 10.0.0.11 10.0.0.12 10.0.0.13:witness; gateway 10.0.0.13": 0,
-		pair + "gateway none":                                            0,
-	} {
-		if got, report := findingsOf(t, Checker{}, "cluster a; cluster_key k; vip 10.0.0.10/24; "+text); len(got) != want || len(report.Strict()) != want {
-			t.Errorf("%s: got %q, want %d faults", text, got, want)
-		}
-	}
-}

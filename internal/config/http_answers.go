@@ -70,26 +70,3 @@ func redirectText(h *state.HTTP) string {
 	}
 	return "https " + strconv.Itoa(h.RedirectPort)
 }
-
-// answers reports responses that no client could get.
-func (c *checkRun) answers(s *state.Service) {
-	c.maintenance(s)
-	if s.HTTP.Respond != 0 && s.HTTP.RedirectTo.URL != "" {
-		c.errorf(position{s.Name, "respond", 0}, "respond and redirect to both answer every request: keep one")
-	} else if s.HTTP.RedirectTo.URL != "" && s.HasServers() {
-		c.warnf(position{s.Name, "redirect", 0}, "redirect to answers every request, so the servers get none: "+
-			"to redirect only some names or paths, write `route NAME redirect to URL`")
-	} else if c.redirectsAll(s) && s.HasServers() {
-		c.warnf(position{s.Name, "redirect", 0}, "redirect https answers every request here, so the servers get none: "+
-			"move them to the service that has the certificate")
-	}
-}
-
-// redirectsAll reports whether s redirects to HTTPS, and no request can reach it that way. A proxy in front
-// may have ended TLS.
-func (c *checkRun) redirectsAll(s *state.Service) bool {
-	maySeeHTTPS := func(l *state.Service) bool {
-		return l.TLS.Enabled() || !l.ProxyIn.None() || l.HTTP.ClientFrom.Header != ""
-	}
-	return s.HTTP.RedirectPort != 0 && !(&setting{s, "redirect", c}).someListener(maySeeHTTPS)
-}

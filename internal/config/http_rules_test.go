@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -84,29 +83,15 @@ func TestMistakesInRules(t *testing.T) {
 	}
 }
 
-func TestCheckOfRules(t *testing.T) {
-	const server = "server 0 address 10.0.0.2 port 80\n"
-	for text, want := range map[string]string{
-		"http\nrespond 200\n":                                                    "",
-		"http\nroute * gone\nservice gone\nredirect to /\n":                      "",
-		"respond 200\n":                                                          "2 error: respond needs http",
-		"route * gone\nservice gone\nredirect to /\n":                            "4 error: service gone: redirect needs http",
-		"http\nrespond 200\nredirect to /\n":                                     "3 error: respond and redirect to both",
-		"header request remove A\n" + server:                                     "2 error: header needs http",
-		"cookie a\n" + server:                                                    "2 error: cookie has no effect without http",
-		"http\nheader response set A \"max-age=1\"\n" + server:                   "3 warning: header A: the quotes are sent",
-		"http\ncookie a\nroute */a shop\n" + server + shopService + "cookie a\n": "8 warning: service shop: service default also sets the cookie a",
-		"http\ncookie_attributes Secure\n" + server:                              "3 error: cookie_attributes has no effect without cookie",
-		"http\ncookie a\nroute */a shop\n" + server + shopService + "cookie a\ncookie_attributes Path=/a\n": "",
-		"http\ncookie a\nroute a.test shop\n" + server + shopService + "cookie a\n":                         "",
+func TestACommandCannotLetAForwardingHeaderThrough(t *testing.T) {
+	const site = "listen 80; http; server a 10.0.0.1:80; "
+	s, _ := ParseControl("no header request X-Forwarded-Host")
+	for file, want := range map[string]string{
+		site + "timeout 9":             "is dropped without one",
+		site + "http_forwarded append": "no rule for header",
 	} {
-		statements := read(t, "listen 8080\n"+text)
-		got := ""
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
-			got += fmt.Sprintf("%d %s: %s\n", f.Line, f.Severity, f.What)
-		}
-		if !strings.HasPrefix(got, want) || want == "" && got != "" {
-			t.Errorf("%s: got %q, want %q", text, got, want)
+		if _, err := (Planner{View: planOf(t, file).View}).Ops(t.Context(), s); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", file, err, want)
 		}
 	}
 }

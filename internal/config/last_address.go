@@ -75,18 +75,3 @@ func lastAddress(s *state.Service, host string) (last netip.Addr, found bool) {
 	}
 	return netip.Addr{}, found
 }
-
-// adviseOfRefreshedNames extends the errors about names that a running node may accept. A check does
-// not know which servers that node has.
-func adviseOfRefreshedNames(errs Errors, names []UnresolvedName) {
-	refreshed := map[Pos]bool{}
-	for _, n := range names {
-		refreshed[n.Pos] = n.Refreshed
-	}
-	for _, e := range errs {
-		if refreshed[e.Pos] {
-			e.What += "; a running pen accepts a name that a server of this service already has: " +
-				"check with --offline, or with `penctl apply FILE check` or `penctl reload check`"
-		}
-	}
-}

@@ -3,10 +3,7 @@ package config
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -46,24 +43,6 @@ func TestOnlyANameThatAServerHasNeedNotResolve(t *testing.T) {
 	}
 }
 
-func TestCheckNamesTheWaysRoundAStoppedServer(t *testing.T) {
-	for text, want := range map[string]bool{
-		goodConf + "resolve 10\nserver b gone:80\n": true,
-		goodConf + "no resolve\nserver b gone:80\n": false,
-		goodConf + "resolve 10\nsource gone\n":      false,
-	} {
-		report := checked(t, text)
-		if report.OK() {
-			t.Errorf("%q: got %v, want an error", text, report)
-		}
-		for _, way := range []string{"--offline", "penctl apply FILE check"} {
-			if got := strings.Contains(fmt.Sprint(report), way); got != want {
-				t.Errorf("%q: got %v, want %q in it: %t", text, report, way, want)
-			}
-		}
-	}
-}
-
 // A reload may apply its file on top of the command line, which can have `no resolve`.
 func TestResolveCountsFromTheStateBelowTheStatements(t *testing.T) {
 	noLookup := func(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("no such host") }
@@ -73,20 +52,6 @@ func TestResolveCountsFromTheStateBelowTheStatements(t *testing.T) {
 		_, err := p.Plan(t.Context(), read(t, "server a www1:1 max 5\n"))
 		if got := err == nil; got != want {
 			t.Errorf("%q: got %v, want the file accepted: %t", below, err, want)
-		}
-	}
-}
-
-func TestANameThatDoesNotResolveBlocksNoUpgrade(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "pen.conf")
-	line, err := ParseArgs([]string{"--check", "-F", file})
-	if err = errors.Join(err, os.WriteFile(file, []byte(goodConf+"server b gone:80\n"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	noLookup := func(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("no such host") }
-	for _, starting := range []bool{true, false} {
-		if report := (Checker{Resolve: noLookup, Starting: starting}).Check(t.Context(), line); report.OK() != starting {
-			t.Errorf("starting %t: got %v", starting, report)
 		}
 	}
 }

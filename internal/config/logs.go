@@ -78,19 +78,3 @@ func accessFormat(l *Local) string {
 	}
 	return accessFormats[0]
 }
-
-// logs reports invalid or conflicting log targets.
-func (c *checkRun) logs() {
-	if NetworkLog(c.Local.Log) {
-		if _, port, err := net.SplitHostPort(c.Local.Log); err != nil || port == "" {
-			c.errorf(position{word: "log"}, "log %s: expected a file name or HOST:PORT (an IPv6 address in brackets)", c.Local.Log)
-		}
-	}
-	if c.Local.AccessLog == LogToStderr && !c.Local.Foreground {
-		c.errorf(position{word: "access_log"}, "access_log stderr: in the background there is no standard error; use foreground (-f), syslog or a file")
-	}
-	if c.Local.Log != "" && c.Local.Log == c.Local.AccessLog {
-		c.errorf(position{word: "access_log"}, "access_log and log cannot share %s: their lines would be mixed", c.Local.Log)
-	}
-	c.accessLogLikeReceiver()
-}

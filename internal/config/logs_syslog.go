@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"net"
-	"regexp"
 	"strconv"
 	"strings"
 )
@@ -54,17 +53,4 @@ func checkAccessLog(s *Statement) *Error {
 	extra := s.Args[allowed]
 	what := fmt.Sprintf("unexpected argument %q for access_log", extra.Text)
 	return &Error{Column: extra.Column, What: what, Want: "the end of the line"}
-}
-
-// fileLikeReceiver matches NAME:DIGITS, also after a scheme or nginx's prefix. A name with a directory is
-// plainly a file.
-var fileLikeReceiver = regexp.MustCompile(`^(?:[a-z]+://|syslog:server=)?([^/\\]+:[0-9]+)$`)
-
-// accessLogLikeReceiver warns about an access log whose file name looks like HOST:PORT. The operator
-// probably means a host, since `log` reads such an argument that way.
-func (c *checkRun) accessLogLikeReceiver() {
-	target := c.Local.AccessLog
-	if m := fileLikeReceiver.FindStringSubmatch(target); m != nil {
-		c.warnf(position{word: "access_log"}, "access_log %s names a file; to send the lines to that host, write access_log syslog udp://%s", target, m[1])
-	}
 }

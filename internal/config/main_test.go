@@ -98,3 +98,6 @@ func write(t *testing.T, v *state.View, l Local) string {
 }
 
 func asRefused(err error) (*Refused, bool) { return errors.AsType[*Refused](err) }
+
+// keepIdle is a markIdle for WriteBrief that leaves the lines as they are.
+func keepIdle([]string, *state.View, *Local) {}

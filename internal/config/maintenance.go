@@ -23,11 +23,3 @@ var maintenanceKeyword = Keyword{
 		return []state.Op{set(s, state.OptMaintenance, state.Text(m.String()))}, nil
 	},
 }
-
-// maintenance reports a maintenance that would keep no client out.
-func (c *checkRun) maintenance(s *state.Service) {
-	at, m := position{s.Name, "maintenance", 0}, s.HTTP.Maintenance
-	if m.On && !m.Except.None() && len(EntriesOf(c.View, m.Except)) == 0 && !c.broken {
-		c.errorf(at, "maintenance except %v needs an access list with entries: acl %[1]v permit ADDRESS", m.Except)
-	}
-}

@@ -21,19 +21,3 @@ var proxyKeywords = []Keyword{
 }
 
 var proxyHeaders = state.OptProxyOut.Words()
-
-// proxyHeader checks the PROXY protocol settings: invalid combinations, and lists that let any
-// client claim any address.
-func (c *checkRun) proxyHeader(s *state.Service) {
-	if s.Protocol == state.UDP && s.ProxyOut == state.ProxyV1 {
-		c.errorf(position{s.Name, "proxy_out", 0}, "proxy_out v1 is for protocol tcp: with datagrams each one begins with a header of version 2, use proxy_out v2")
-	}
-	if s.ProxyIn.None() {
-		return
-	}
-	at := position{s.Name, "proxy_in", 0}
-	c.listExists(at, "proxy_in", s.ProxyIn, "be believed")
-	if list := c.View.List(s.ProxyIn); list != nil && len(list.Entries) == 0 && s.Listen.Path() == "" {
-		c.warnf(at, "access list %v is empty, so every client must send a PROXY header, and can claim any address", s.ProxyIn)
-	}
-}

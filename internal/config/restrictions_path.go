@@ -33,18 +33,6 @@ func escapeAt(path string, i int) string {
 	return fmt.Sprintf("%s%%%02X%s", path[:i], path[i], path[i+1:])
 }
 
-// literalPath refuses a path that its author has probably meant as a pattern.
-func (c *checkRun) literalPath(at position, r state.Restriction) {
-	line := c.writerOf(at)
-	if line == nil || line.Keyword.Name != "path" {
-		return
-	}
-	if escaped, isNeeded := line.EscapedPath(r); isNeeded {
-		c.refuseWordsf(at, "%s is taken literally, not as a pattern: write * for any text, or %s if you mean these characters",
-			at.word, escaped)
-	}
-}
-
 // EscapedPath returns how a `path` statement should spell the path of r, the line that it sets. isNeeded is false
 // if the statement has nothing that looks like a pattern.
 func (s *Statement) EscapedPath(r state.Restriction) (path string, isNeeded bool) {

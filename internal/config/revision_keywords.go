@@ -60,27 +60,6 @@ func optionalWord(among ...string) Arg {
 	return Arg{Name: among[0], Type: TypeEnum, Among: among, Optional: true}
 }
 
-// storedConfig reports the shared settings in the file or command line of a node with stored_config.
-func (c *checkRun) storedConfig(statements []Statement) {
-	if !c.Local.StoredConfig {
-		return
-	}
-	var errs Errors
-	for i := range statements {
-		if s := &statements[i]; s.Keyword.Kind == KindReplicated &&
-			!s.Stored &&
-			s.Context != InControl && // this error would hide what is really wrong with a command
-			!s.Inherited &&
-			len(errs) < MaxErrors {
-			errs = append(errs, &Error{Pos: s.Pos, What: s.Keyword.Name + " is a shared setting: with stored_config it belongs in the file that you give to penctl apply"})
-		}
-	}
-	c.findings = append(c.findings, errs.Findings()...)
-	if at := c.Local.Control; at != "" && !strings.Contains(at, "/") {
-		c.warnf(position{word: "control"}, "penctl apply needs a Unix socket, so it does not work on this node")
-	}
-}
-
 // CheckAllowed returns an error for each program, directory or database of this machine that the
 // revision's settings v name, and that the node's own file does not allow.
 func (l *Local) CheckAllowed(v *state.View) error {

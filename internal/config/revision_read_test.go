@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -92,19 +90,4 @@ func FuzzReadRevision(f *testing.F) {
 			}
 		}
 	})
-}
-
-func TestCheckWarnsOfLocalLinesInASiteFile(t *testing.T) {
-	for name, want := range map[string]bool{"site.conf": true, "pen.conf": false} {
-		file := filepath.Join(t.TempDir(), name)
-		os.WriteFile(file, []byte("listen 80\ndummy\ndebug 1\n"), 0o600)
-		line, err := ParseArgs([]string{"--check", "--offline", "-F", file})
-		if err != nil {
-			t.Fatal(err)
-		}
-		report := Checker{}.Check(t.Context(), line)
-		if !report.OK() || strings.Contains(fmt.Sprint(report), "penctl apply refuses") != want {
-			t.Errorf("%s: got %v, want the warning: %t", name, report, want)
-		}
-	}
 }

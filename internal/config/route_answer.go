@@ -72,19 +72,3 @@ func publicRoute(words []string, _ bool) []string {
 	}
 	return publicURLs(words, false)
 }
-
-// routeText returns what follows the pattern of r, for a message that anybody may see.
-func routeText(r state.Route) string {
-	return strings.TrimPrefix(Public("route * "+r.String()), "route * ")
-}
-
-// routeAnswer reports an answer that no client could get, or that is probably mistyped.
-func (c *checkRun) routeAnswer(at position, s *state.Service, a state.Answer) {
-	switch {
-	case !ConnectsPerClient(s) || !s.HTTP.Heads:
-		c.errorf(at, "%s: an answer needs http in a service of TCP, and behind TLS also ssl_certificate", at.word)
-	case isInQuotes(a.Body):
-		c.warnf(at, "%s: the quotes are sent as part of the body", at.word)
-	}
-	c.conditionAsText(at, a.Body)
-}

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -48,37 +47,6 @@ func TestMistypedAnswersInRoutes(t *testing.T) {
 	} {
 		if _, err := ParseReader("pen.conf", strings.NewReader(line)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.60s: got %.200v, want %q", line, err, want)
-		}
-	}
-}
-
-func TestCheckOfAnswersInRoutes(t *testing.T) {
-	const own = "server a 10.0.0.1:80\n"
-	for _, c := range [][2]string{
-		{"http\nroute a.test respond 200\n", ""},
-		{"http\nroute a.test respond 200\n" + own, ""},
-		{"http\nroute * respond 404\nroute a.test shop\n" + shopService, ""},
-		{"route a.test respond 200\n", "error: route a.test: an answer needs http"},
-		{"http\nroute a.test respond 200 \"a b\"\n", "warning: route a.test: the quotes are sent"},
-		{"http\nroute a.test respond 200 a #b\n", `warning: route: "#b" begins a comment`},
-		{"http\nroute a.test respond 403 unless client office\n", "error: route a.test takes no condition"},
-		{"http\nroute * respond 200\nhealth tcp\n" + own, "route * answers all clients"},
-		{"http\nroute a.test respond 403\nroute a.test shop\n" + shopService, "error: route a.test is set twice"},
-		{"http\nroute */admin respond 403 secret\nroute a.test shop\n" + shopService, "error: route a.test lets requests bypass route */admin respond 403: add `route a.test/admin respond 403`"},
-		{"http\nroute */admin nocase respond 403\nroute a.test shop\n" + shopService, "add `route a.test/admin nocase respond 403`"},
-		{"http\nroute */admin respond 403\nroute a.test/admin respond 404\nroute a.test shop\n" + shopService, ""},
-		{"http\nroute */admin respond 403\nroute a.test redirect to https://b.test$path\n" + own, ""},
-		{"http\nroute */ping respond 200\nroute a.test shop\n" + shopService, ""},
-		{"http\nroute * shop\n" + shopService + "listen 81\nhttp\nroute */admin respond 403 secret\n", "error: route * skips route */admin of service shop, since a client takes only one: add `route */admin respond 403 (hidden)`"},
-		{"http\nroute * shop\nroute */admin respond 403\n" + shopService + "listen 81\nhttp\nroute */admin respond 403\n", ""},
-	} {
-		statements := read(t, "listen 8080\n"+c[0])
-		got := ""
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
-			got += fmt.Sprintf("%s: %s\n", f.Severity, f.What)
-		}
-		if !strings.Contains(got, c[1]) || (c[1] == "") != (got == "") {
-			t.Errorf("%s: got %q, want %q", c[0], got, c[1])
 		}
 	}
 }

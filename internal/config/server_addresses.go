@@ -184,3 +184,18 @@ func servicesByPort(v *state.View) map[portKey][]*state.Service {
 	}
 	return all
 }
+
+// CanProbeServers reports whether a standby can test that it would reach the servers of a service,
+// and if not, which keyword prevents it. A standby can not connect from a client's address or from
+// one that only the holder has, and with DSR no node connects to the servers.
+func CanProbeServers(s *state.Service) (word string, ok bool) {
+	switch {
+	case Direct(s):
+		return "dsr_if", false
+	case s.Source.IsValid():
+		return "source", false
+	case s.Transparent:
+		return "transparent", false
+	}
+	return "", true
+}

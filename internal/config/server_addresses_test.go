@@ -103,20 +103,3 @@ func TestANodesOwnNameKeepsTheAddressThatAnotherNodeFound(t *testing.T) {
 		t.Errorf("the source is %s, but only servers get another address", got)
 	}
 }
-
-func TestAVariableIsNoHostName(t *testing.T) {
-	for line, isRefused := range map[string]bool{
-		"server a ${WEB}:80":         true,
-		"server a $WEB:80":           true,
-		"emergency {{web}}:80":       true,
-		"listen ${ADDRESS}:80":       true,
-		"server a web_1.lan.:80":     false,
-		"server a [fe80::1%eth0]:80": false,
-		"server a /run/app@1.sock":   false,
-	} {
-		report := checked(t, "listen 80\nserver b 10.0.0.1:80\n"+line+"\n", "--check", "--offline")
-		if got := strings.Contains(fmt.Sprint(report.Strict()), "expands no variables"); got != isRefused {
-			t.Errorf("%s: got %v, want it refused: %v", line, report, isRefused)
-		}
-	}
-}

@@ -14,26 +14,6 @@ var transferDrainKeyword = notOriginal(withMaximum(number(state.OptTransferDrain
 
 var surviveKeyword = notOriginal(onOff(state.OptSurvive, "keep long TCP connections and UDP flows when the holder fails"))
 
-// survive warns where `survive` has no effect. That is never an error, since such connections are
-// served as without the keyword.
-func (c *checkRun) survive(s *state.Service) {
-	at := position{s.Name, "survive", 0}
-	if !s.Survive || c.broken {
-		return
-	}
-	if why := SurviveObstacle(s, &c.Local); why != "" {
-		if ResetsClients(s, &c.Local) {
-			c.warnf(at, "survive only resets the clients of a failed holder %s", why)
-		}
-		return
-	}
-	for _, pattern := range s.Routes.Patterns() {
-		if to := c.View.Target(s.Routes[pattern]); to != nil && !to.Survive {
-			c.warnf(at, "survive has no effect on route %s: service %s needs its own survive", pattern, to.Name)
-		}
-	}
-}
-
 // SurviveObstacle returns why no connection of a service could survive, as words that follow "has no
 // effect"; empty: the settings allow it.
 func SurviveObstacle(s *state.Service, l *Local) string {
@@ -101,13 +81,4 @@ func staysOnNode(listen state.Listen, l *Local) bool {
 // ResetsClients reports whether `survive` lets the next holder reset the connections of s that do not survive.
 func ResetsClients(s *state.Service, l *Local) bool {
 	return l.Clustered() && len(l.VIPs) > 0 && s.Protocol == state.TCP && !Direct(s) && !staysOnNode(s.Listen, l)
-}
-
-// withSomethingToSurvive is the need of `survive`. The check of a site file cannot see the virtual addresses.
-func withSomethingToSurvive(s *setting) string {
-	l := &s.all.Local
-	if why := SurviveObstacle(s.Service, l); why != "" && !ResetsClients(s.Service, l) && !IsSiteFile(l.File) {
-		return "has no effect " + why
-	}
-	return ""
 }

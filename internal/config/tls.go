@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"pen/internal/base/ciphers"
 	"pen/internal/base/textfmt"
 	"pen/state"
 )
@@ -134,38 +133,4 @@ func tlsOptionRefuse(s *Statement) *Reply {
 		return &Reply{Log: "ssl_option: expected " + textfmt.Or(tlsOptions)}
 	}
 	return nil
-}
-
-// tlsKeyword returns the keyword that has turned on TLS in a service.
-func tlsKeyword(s *state.Service) string {
-	if s.TLS.Certificate == "" {
-		return state.OptACME.String()
-	}
-	return state.OptTLSCertificate.String()
-}
-
-// tls reports TLS settings that conflict.
-func (c *checkRun) tls(s *state.Service) {
-	t := s.TLS
-	if !t.Enabled() {
-		return
-	}
-	c.acme(s)
-	at := position{s.Name, tlsKeyword(s), 0}
-	if s.Protocol == state.UDP {
-		c.errorf(at, "TLS is for TCP: protocol udp and %s cannot be combined", at.word)
-	}
-	if t.Client != state.ClientCertificateOff && t.CAFile+t.CAPath+t.SNIPath == "" && s.Listen.Text != "" && !c.broken {
-		what := "ssl_client_certificate needs the clients' CAs, since the system's admit nobody: name them with ssl_ca_file, or -G"
-		c.findings = append(c.findings, c.fault(c.positions[position{s.Name, "ssl_client_certificate", 0}], InService(s.Name, what)))
-	}
-	if _, err := ciphers.Parse(t.Ciphers); err != nil {
-		at := c.positions[position{s.Name, "ssl_ciphers", 0}]
-		c.findings = append(c.findings, c.fault(at, InService(s.Name, "ssl_ciphers: "+err.Error())))
-	}
-	for protocol := range strings.SplitSeq(s.ALPN, ",") {
-		if s.HTTP.Heads && !slices.Contains([]string{"", "h2", "http/1.1", "http/1.0"}, protocol) {
-			c.errorf(position{s.Name, "ssl_alpn", 0}, "ssl_alpn %s: a service with http speaks h2 and http/1.1", protocol)
-		}
-	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -264,37 +263,4 @@ func trackAddress(text string) (string, error) {
 		return "", err
 	}
 	return net.JoinHostPort(host, port), nil
-}
-
-// tracks finds tracked checks that can not pass.
-func (c *checkRun) tracks() {
-	t := c.Local.Tracking
-	if c.broken || len(t.Tracks) == 0 {
-		return
-	}
-	if len(c.Local.Virtual()) == 0 && !c.Local.HasHolder() {
-		c.errorf(position{word: "track"}, "track decides which node holds the virtual addresses, and there is none: add `vip ADDRESS/LEN`")
-	}
-	for i, track := range t.Tracks {
-		at := position{"", "track", i}
-		host, _, _ := net.SplitHostPort(track.Address)
-		switch {
-		case i == MaxTracks:
-			c.errorf(at, "more than %d track lines", MaxTracks)
-		case slices.ContainsFunc(t.Tracks[:i], func(other Track) bool { return other.Text == track.Text }):
-			c.errorf(at, "track %s is given twice", track.Text)
-		case slices.ContainsFunc(c.Local.Virtual(), func(a netip.Addr) bool { return a.String() == host }):
-			c.errorf(at, "track %s asks the virtual address, which a standby does not have: check the program on this node's own address", track.Text)
-		case track.Check == "tcp" && strings.HasSuffix(track.Address, ":3306"):
-			c.warnf(at, "MySQL counts connections that end before a login, and logs them: use track 3306 mysql")
-		}
-		check, err := health.ParseText(track.Check)
-		if err != nil {
-			continue // an interface
-		}
-		c.trackOfOwnPort(at, track, check)
-		if check.AsksForPrimary() && t.Serve {
-			c.refusef(at, "with track_all_down serve, clients reach a standby while there is no primary: remove that line")
-		}
-	}
 }

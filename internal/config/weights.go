@@ -108,49 +108,6 @@ func (e explicitWeights) implicitOps(v *state.View, ops []state.Op) (more []stat
 	return more
 }
 
-// neverChosen warns about servers that are never selected because of an explicit weight of 0.
-func (c *checkRun) neverChosen(s *state.Service) {
-	if !UsesWeights(s) {
-		return
-	}
-	for i := range s.Servers {
-		at := position{s.Name, "server", i}
-		if server := &s.Servers[i]; server.Usable() && server.Weight == 0 && c.StatesWeight(s, i) {
-			c.warnf(at, "server %d has weight 0 and others have one: it gets no new clients", i)
-		}
-	}
-}
-
-// ignoredWeights reports weights that differ although the method does not look at them.
-func (c *checkRun) ignoredWeights(s *state.Service) {
-	why := "write `balance weighted_roundrobin`, or remove them"
-	switch {
-	case Direct(s), s.Prio && len(s.Discoveries) > 0:
-		return
-	case s.Prio:
-		why = "prio is on; remove them"
-	case s.TakesWeightedTurns(), s.Weight, s.LeastConn, s.HashesKey(), UsesWeights(s) && s.HTTP.Cookie == "":
-		return
-	}
-	i := slices.IndexFunc(s.Servers, func(v state.Server) bool { return hasAddress(&v) && v.Weight > 0 })
-	if i >= 0 && slices.ContainsFunc(s.Servers, func(v state.Server) bool { return hasAddress(&v) && v.Weight != s.Servers[i].Weight }) {
-		c.mismatchf(true, position{s.Name, "server", i}, "the servers' weights have no effect: %s", why)
-	}
-}
-
-// weightedRoundRobin reports keywords that conflict with weighted_roundrobin.
-func (c *checkRun) weightedRoundRobin(s *state.Service) {
-	switch at := (position{s.Name, "weighted_roundrobin", 0}); {
-	case s.WeightedRoundRobin == state.WeightedOff:
-	case s.Prio:
-		c.idlef(at, "weighted_roundrobin has no effect while prio is on: keep one")
-	case s.WeightedRoundRobin == state.WeightedSticky && s.RoundRobin && !c.mentions(position{s.Name, "sticky", 0}):
-		c.warnf(at, "sticky has no effect while roundrobin is on")
-	case s.Weight, s.LeastConn, s.Hash != state.HashOff && c.mentions(position{s.Name, "hash", 0}):
-		c.warnf(at, "hash, weight and leastconn have no effect while weighted_roundrobin is on")
-	}
-}
-
 // UsesWeights reports whether s balances by hash or weighted round robin, and has a server with a weight.
 func UsesWeights(s *state.Service) bool {
 	hashed := (s.Hash == state.HashOn || s.Hash == state.HashMachine) && !s.LeastConn && !s.Weight && !s.Prio

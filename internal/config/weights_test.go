@@ -99,19 +99,6 @@ func TestServersOfTheCommandLineWithoutAWeight(t *testing.T) {
 	}
 }
 
-func TestWeightsWithoutEffectAreReported(t *testing.T) {
-	const servers = "listen 80\nserver 0 address 10.0.0.1 port 80 weight 10\nserver 1 address 10.0.0.2 port 80 weight 90\n"
-	for lines, want := range map[string]bool{
-		"": true, "roundrobin": true, "prio": true, "hash compat": true, "hash\nhttp\ncookie a": true,
-		"hash": false, "weight": false, "leastconn": false, "weighted_roundrobin\nhttp\ncookie a": false, "server 0 weight 90": false,
-	} {
-		report := Checker{}.Examine(planned(t, servers+lines+"\n"), nil)
-		if slices.ContainsFunc(report, func(f Finding) bool { return strings.Contains(f.What, "weights have no effect") }) != want {
-			t.Errorf("%q: got %v, want a warning: %t", lines, report, want)
-		}
-	}
-}
-
 func TestBackupsAndWeightedRoundRobinAreReadAndWritten(t *testing.T) {
 	for lines, want := range map[string]string{
 		"weighted_roundrobin":                  "\nweighted_roundrobin\n",

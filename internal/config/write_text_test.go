@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -110,7 +111,8 @@ func settingsOps(t *rapid.T, service string) []state.Op {
 	return all
 }
 
-func TestWhatIsWrittenReadsBackAsTheSameState(t *testing.T) {
+// ReadBackRandomStates is the body of TestWhatIsWrittenReadsBackAsTheSameState, which passes it the real markIdle.
+func ReadBackRandomStates(t *testing.T, markIdle func([]string, *state.View, *Local)) {
 	rapid.Check(t, func(t *rapid.T) {
 		all := settingsOps(t, "default")
 		for i := range rapid.IntRange(0, 2).Draw(t, "services") {
@@ -170,10 +172,10 @@ func TestWhatIsWrittenReadsBackAsTheSameState(t *testing.T) {
 			t.Fatalf("written again, it differs: %v\n%s", err, again.String())
 		}
 		b.Reset()
-		if err := WriteBrief(&b, m.View(), Local{}, CommentOutIdle); err != nil {
+		if err := WriteBrief(&b, m.View(), Local{}, markIdle); err != nil {
 			t.Fatal(err)
 		}
-		if statements, err = ParseReader("brief", strings.NewReader(strings.ReplaceAll(b.String(), idlePrefix, ""))); err == nil {
+		if statements, err = ParseReader("brief", strings.NewReader(strings.ReplaceAll(b.String(), "# no effect: ", ""))); err == nil {
 			p, err = planner().Plan(t.Context(), statements)
 		}
 		if err != nil {
@@ -207,7 +209,7 @@ emergency 10.0.1.9:25
 `
 	p := plan(t, read(t, file))
 	var b strings.Builder
-	if err := WriteBrief(&b, begun(t, p), p.Local, CommentOutIdle); err != nil {
+	if err := WriteBrief(&b, begun(t, p), p.Local, keepIdle); err != nil {
 		t.Fatal(err)
 	}
 	equal(t, "brief", b.String(), file)
@@ -398,5 +400,22 @@ func TestSaveReplacesTheFileWhole(t *testing.T) {
 	entries, _ := os.ReadDir(dir)
 	if len(entries) != 1 {
 		t.Errorf("left behind: %v", entries)
+	}
+}
+
+func TestEveryOptionIsWritten(t *testing.T) {
+	s := &state.Service{Name: state.DefaultService, Settings: state.Defaults()}
+	s.Listen.Text = "80"
+	s.HTTP.ErrorPage = "a"
+	s.HTTP.ErrorPage502 = "b"
+	s.HTTP.ErrorPage504 = "c"
+	lines := append(serviceLines(s), globalLines(state.New().View())...)
+	for _, o := range state.Options() {
+		if o == state.OptHTTPErrors || o == state.OptHTTPConnect { // written only where they are set
+			continue
+		}
+		if !slices.ContainsFunc(lines, func(l settingLine) bool { return strings.TrimPrefix(l.subject, s.Name+"/") == o.String() }) {
+			t.Errorf("write has no line for %v: add it to extensionOptions", o)
+		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"pen/internal/admin/commands"
 	"pen/internal/config"
+	"pen/internal/config/checks"
 	"pen/internal/node/reload"
 	"pen/internal/node/revision"
 	"pen/proxy"
@@ -29,11 +30,11 @@ type examinedText struct {
 }
 
 func examineText(plan *config.Plan, statements []config.Statement) *examinedText {
-	return examineWith(config.Checker{}, plan, statements)
+	return examineWith(checks.Checker{}, plan, statements)
 }
 
 // examineWith examines a text with checker, and also looks for CA files in the directories that it names.
-func examineWith(checker config.Checker, plan *config.Plan, statements []config.Statement) *examinedText {
+func examineWith(checker checks.Checker, plan *config.Plan, statements []config.Statement) *examinedText {
 	lines := sha256.New()
 	for i := range statements {
 		fmt.Fprintf(lines, "%q %q\n", statements[i].Service, statements[i].Text)
@@ -111,11 +112,11 @@ func isAboutOwnFile(f config.Finding) bool { return f.File == "" }
 
 // judgeIncluded refuses an included file for the faults that it adds to the settings now.
 func judgeIncluded(text *examinedText, now *state.View) error {
-	return text.findings.Strict().LenientFor(faultsOfState(config.Checker{}, now, &text.plan.Local)).Err()
+	return text.findings.Strict().LenientFor(faultsOfState(checks.Checker{}, now, &text.plan.Local)).Err()
 }
 
 // faultsOfState returns the faults that the settings show without a text.
-func faultsOfState(checker config.Checker, v *state.View, l *config.Local) config.Report {
+func faultsOfState(checker checks.Checker, v *state.View, l *config.Local) config.Report {
 	return checker.Examine(&config.Plan{View: v, Local: *l}, nil).Strict()
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pen/internal/config"
+	"pen/internal/config/checks"
 	"pen/internal/node/review"
 )
 
@@ -61,5 +62,5 @@ func (h *Handler) write(_ context.Context, r request) error {
 
 // config prints the settings in force as a configuration file.
 func (h *Handler) config(_ context.Context, r request) error {
-	return config.WriteBrief(r.w, h.State.View(), *h.Local(), config.CommentOutIdle)
+	return config.WriteBrief(r.w, h.State.View(), *h.Local(), checks.CommentOutIdle)
 }

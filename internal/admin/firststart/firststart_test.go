@@ -13,6 +13,7 @@ import (
 
 	"pen/cluster"
 	"pen/internal/config"
+	"pen/internal/config/checks"
 )
 
 // desk is a directory for the files, and a machine at 10.0.0.11.
@@ -28,7 +29,7 @@ func newDesk(t *testing.T, args ...string) *desk {
 	d.cfg = Config{
 		Args: append([]string{"--init", "-F", d.file}, args...), Out: &d.out,
 		Check: func(ctx context.Context, line *config.CommandLine) config.Report {
-			return (config.Checker{}).Check(ctx, line)
+			return (checks.Checker{}).Check(ctx, line)
 		},
 		networks: []network{{"eth1", netip.MustParsePrefix("192.168.7.11/16")}, {"eth0", netip.MustParsePrefix("10.0.0.11/24")}},
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
+	"pen/internal/config/checks"
 	"pen/state"
 
 	"github.com/google/go-cmp/cmp"
@@ -64,7 +65,7 @@ func checked(t testing.TB, file string) *state.View {
 	if err != nil {
 		t.Fatalf("%v in\n%s", err, file)
 	}
-	for _, f := range (config.Checker{}).Examine(plan, statements) {
+	for _, f := range (checks.Checker{}).Examine(plan, statements) {
 		if f.Idle || strings.Contains(f.What, "routed clients") || strings.Contains(f.What, "skips route") || f.Severity == config.SeverityError && !strings.Contains(f.What, "has no nodes") && !strings.HasPrefix(f.What, "no listener") {
 			t.Errorf("%v in\n%s", f, file)
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"pen/internal/config"
+	"pen/internal/config/checks"
 )
 
 // verify leaves out the lines that `pen --check` would refuse in their context, and reports each. It
@@ -114,7 +115,7 @@ func findingsByLine(file string, wanted func(config.Finding) bool) map[int]confi
 		}
 		return byLine
 	}
-	for _, f := range (config.Checker{}).Examine(plan, statements) {
+	for _, f := range (checks.Checker{}).Examine(plan, statements) {
 		if wanted(f) {
 			byLine[f.Line] = f
 		}

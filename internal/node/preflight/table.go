@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"pen/internal/config"
+	"pen/internal/config/checks"
 	"pen/proxy"
 	"pen/state"
 	"pen/vip"
@@ -16,7 +17,7 @@ type check struct {
 	run                           func(*subject) []config.Problem
 	check, start, reload, command severity
 	scope                         scope
-	unless                        config.Faults // it does not run after errors in these parts
+	unless                        checks.Faults // it does not run after errors in these parts
 }
 
 // A severity says what becomes of the problems of a check. Zero is invalid, so that a new check
@@ -40,12 +41,12 @@ const (
 	serving       // not on a witness, which has no clients
 )
 
-const syntax = config.FaultySyntax
+const syntax = checks.FaultySyntax
 
-var checks = []check{
+var allChecks = []check{
 	// name, function; --check, start, reload, command; nodes; unless
-	{"cluster", clusterProblems, refuseUnlessDenied, refuseUnlessAddress, skip, skip, anyNode, syntax | config.FaultyCluster},
-	{"network", networkFaults, refuse, refuse, skip, skip, serving, syntax | config.FaultyCluster}, // for a reload, see Machine.Faults
+	{"cluster", clusterProblems, refuseUnlessDenied, refuseUnlessAddress, skip, skip, anyNode, syntax | checks.FaultyCluster},
+	{"network", networkFaults, refuse, refuse, skip, skip, serving, syntax | checks.FaultyCluster}, // for a reload, see Machine.Faults
 	{"open files", fileLimitProblems, refuse, refuse, skip, refuse, serving, 0},
 	{"dsr_if", eachService(directProblems), refuseUnlessDenied, refuseUnlessAddress, skip, refuse, serving, syntax},
 
@@ -64,11 +65,11 @@ var checks = []check{
 	{"transparent", eachService(transparentProblems), warn, warn, skip, skip, serving, syntax},
 	{"survive", eachService(surviveProblems), warn, warn, skip, skip, serving, syntax},
 	{"ephemeral ports", eachService(localPortProblems), warn, warn, skip, skip, serving, syntax},
-	{"CPU quota", cpuQuotaProblems, warn, warn, skip, skip, serving, syntax | config.FaultyCluster},
+	{"CPU quota", cpuQuotaProblems, warn, warn, skip, skip, serving, syntax | checks.FaultyCluster},
 	{"geoip_db", geoIPProblems, refuse, refuse, skip, skip, serving, 0},
 
 	// An unwritable log does not stop a start, see logs.Clients. A command opens its log itself.
-	{"logs", logProblems, refuseUnlessDenied, skip, refuse, skip, anyNode, config.FaultyLogs},
+	{"logs", logProblems, refuseUnlessDenied, skip, refuse, skip, anyNode, checks.FaultyLogs},
 	// The start itself fails on what is missing.
 	{"requirements", missingRequirements, refuseUnlessDenied, skip, skip, skip, anyNode, 0},
 	// These are about the user who checks. A running process may have dropped its capabilities.
@@ -105,9 +106,9 @@ func (r *results[K, V]) of(key K, check func() V) V {
 }
 
 // run runs the checks of one path, whose column on selects.
-func (s *subject) run(on func(*check) severity, faults config.Faults) (all []config.Problem) {
-	for i := range checks {
-		c := &checks[i]
+func (s *subject) run(on func(*check) severity, faults checks.Faults) (all []config.Problem) {
+	for i := range allChecks {
+		c := &allChecks[i]
 		if on(c) == skip || (c.scope == serving && s.witness) || c.unless&faults != 0 {
 			continue
 		}
