@@ -84,6 +84,16 @@ linters:
           list-mode: lax
           allow: [pen/internal/base, pen/internal/config, pen/internal/health, pen/internal/host, pen/state]
           deny: [{pkg: pen, desc: the language and the control protocol do not know what they configure}]
+        parser:
+          files: ["**/internal/config/*.go", "!$test"]
+          deny: [{pkg: pen/internal/config/, desc: "the parser calls no check, and knows no importer"}]
+        checks:
+          files: ["**/internal/config/checks/*.go", "!$test"]
+          list-mode: lax
+          deny:
+            - {pkg: pen/internal/config/, desc: the importer uses the checks}
+            - {pkg: pen/internal/host, desc: what depends on the machine belongs in preflight}
+            - {pkg: os, desc: what depends on the machine belongs in preflight}
         node:
           files: ["**/internal/node/**", "!$test"]
           deny: [{pkg: pen/internal/admin, desc: imports point down}, {pkg: pen/internal/daemon, desc: imports point down}]

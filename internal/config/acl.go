@@ -255,3 +255,11 @@ func DeniesCountries(v *state.View) bool {
 	}
 	return false
 }
+
+// EntriesOf returns the entries of an access list, and none if it does not exist.
+func EntriesOf(v *state.View, l state.List) []state.ACLEntry {
+	if list := v.List(l); list != nil {
+		return list.Entries
+	}
+	return nil
+}

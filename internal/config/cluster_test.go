@@ -8,11 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"pen/internal/config/internal/fixture"
 	"pen/state"
 )
-
-// shop begins the configuration of a cluster that is as it should be.
-const shop = "cluster shop\ncluster_key k\npeers 10.0.0.11 10.0.0.12 10.0.0.13\nvip 10.0.0.10/24\n"
 
 func TestWordsOfACluster(t *testing.T) {
 	put(t, map[string]string{"conf/pen.conf": string(mustRead(t, "testdata/cluster.conf"))})
@@ -261,7 +259,7 @@ func TestAClusterChoosesByHash(t *testing.T) {
 func TestServicesThatAreThereKeepTheirFirstChoice(t *testing.T) {
 	p := planner()
 	p.View = plan(t, read(t, "listen 80\nservice web\nlisten 81\n")).View
-	p.Local = plan(t, read(t, shop)).Local
+	p.Local = plan(t, read(t, fixture.Shop)).Local
 	for _, mode := range []struct{ running, rebuild bool }{{}, {running: true}, {rebuild: true}} {
 		p.Running, p.Rebuild = mode.running, mode.rebuild
 		got, err := p.Plan(t.Context(), read(t, "timeout 4\nservice web\ntimeout 4\nservice new\nlisten 82\nservice odd\nno hash\n"))
@@ -285,9 +283,9 @@ func TestAServiceAddedByCommandChoosesAsTheClusterDoes(t *testing.T) {
 		want  string
 	}{
 		{Local{}, "service web", "service web\nservice web conn_max auto\nservice web clients_max 100000\n"},
-		{plan(t, read(t, shop)).Local, "service web", "service web\nservice web hash machine\nservice web conn_max auto\nservice web clients_max 100000\n"},
-		{plan(t, read(t, shop)).Local, "service default", "service default\n"},
-		{plan(t, read(t, shop)).Local, "no service default", "no service default\nhash machine\nconn_max auto\nclients_max 100000\n"},
+		{plan(t, read(t, fixture.Shop)).Local, "service web", "service web\nservice web hash machine\nservice web conn_max auto\nservice web clients_max 100000\n"},
+		{plan(t, read(t, fixture.Shop)).Local, "service default", "service default\n"},
+		{plan(t, read(t, fixture.Shop)).Local, "no service default", "no service default\nhash machine\nconn_max auto\nclients_max 100000\n"},
 	} {
 		p.Local = c.local
 		s, reply := ParseControl(c.line)
@@ -315,25 +313,25 @@ func TestAServiceAddedByCommandChoosesAsTheClusterDoes(t *testing.T) {
 }
 
 func TestDiffers(t *testing.T) {
-	base := plan(t, read(t, shop)).Local.Membership
+	base := plan(t, read(t, fixture.Shop)).Local.Membership
 	for conf, want := range map[string]string{
-		shop:                               "",
-		shop + "timing lan\npreempt never": "",
-		shop + "cluster store":             "cluster",
-		shop + "cluster_key other":         "cluster_key",
-		shop + "peers 10.0.0.13 10.0.0.12:7950 10.0.0.11":    "",
-		shop + "peers 10.0.0.11 10.0.0.12 10.0.0.13:witness": "peers",
-		shop + "vip 10.0.0.9/24":                             "vip",
-		shop + "self 10.0.0.11":                              "self",
-		shop + "timing wan\npreempt 5":                       "timing preempt",
-		shop + "notify /bin/true":                            "notify",
-		"listen 80":                                          "cluster cluster_key peers vip",
+		fixture.Shop: "",
+		fixture.Shop + "timing lan\npreempt never":                   "",
+		fixture.Shop + "cluster store":                               "cluster",
+		fixture.Shop + "cluster_key other":                           "cluster_key",
+		fixture.Shop + "peers 10.0.0.13 10.0.0.12:7950 10.0.0.11":    "",
+		fixture.Shop + "peers 10.0.0.11 10.0.0.12 10.0.0.13:witness": "peers",
+		fixture.Shop + "vip 10.0.0.9/24":                             "vip",
+		fixture.Shop + "self 10.0.0.11":                              "self",
+		fixture.Shop + "timing wan\npreempt 5":                       "timing preempt",
+		fixture.Shop + "notify /bin/true":                            "notify",
+		"listen 80":                                                  "cluster cluster_key peers vip",
 	} {
 		if got := strings.Join(base.Differs(plan(t, read(t, conf+"\n")).Local.Membership), " "); got != want {
 			t.Errorf("%q: got %q, want %q", conf, got, want)
 		}
 	}
-	two := plan(t, read(t, shop+"vip 10.0.0.9/24\n")).Local.Membership
+	two := plan(t, read(t, fixture.Shop+"vip 10.0.0.9/24\n")).Local.Membership
 	other := two
 	other.VIPs = []VIP{two.VIPs[1], two.VIPs[0]}
 	if d := two.Differs(other); d != nil {

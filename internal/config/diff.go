@@ -90,6 +90,7 @@ func Subjects(o state.Op) string {
 	return ""
 }
 
+// SlotName returns how the line of a server begins: "server 3", "emergency" or "abuse".
 func SlotName(i int) string {
 	switch i {
 	case state.Emergency:
@@ -226,13 +227,6 @@ func listNames(first, second *state.View) []string {
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
-}
-
-func EntriesOf(v *state.View, l state.List) []state.ACLEntry {
-	if list := v.List(l); list != nil {
-		return list.Entries
-	}
-	return nil
 }
 
 // compareLists appends all entries outside the common prefix and suffix of two access lists, since

@@ -1,7 +1,7 @@
 // Package config implements pen's configuration language. One table of keywords (keyword_table.go)
 // defines the lines of a configuration file, the commands of the control port, the arguments of -O
-// and the long options. The parsers, the help, the completion scripts, the manual pages and the
-// checks of `pen --check` are all derived from that table.
+// and the long options. The parsers, the help, the completion scripts and the manual pages are
+// all derived from that table. Whether settings that parse also make sense is for package checks.
 //
 // There are two parsers. Files and long options are parsed strictly: every error is reported with its
 // position, what was expected and what was probably meant, and a text with an error changes nothing. -O

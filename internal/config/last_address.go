@@ -18,8 +18,8 @@ type UnresolvedName struct {
 	// Last is, for a kept name, the address of a server that has the name now. It is the zero address
 	// if the name has never resolved, and may be state.Withdrawn.
 	Last netip.Addr
-
-	Refreshed bool // it is the name of a server in a service with `resolve`
+	// Refreshed says that it is the name of a server in a service with `resolve`.
+	Refreshed bool
 }
 
 // pinnedServices returns, by name, whether a service has `no resolve` after all the statements. It looks

@@ -1,38 +1,29 @@
 package config
 
 import (
-	"context"
 	"errors"
 	"flag"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"pen/state"
 
-	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
+	"pen/internal/config/internal/fixture"
+
 	"pgregory.net/rapid"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// noon is the time of all commands here.
-var noon = time.Date(2026, 11, 22, 12, 0, 0, 0, time.Local)
-
-// names is a resolver for tests: it knows two names and no others.
-func names(_ context.Context, host string) ([]netip.Addr, error) {
-	switch host {
-	case "www1":
-		return []netip.Addr{netip.MustParseAddr("10.0.1.1")}, nil
-	case "www6":
-		return []netip.Addr{netip.MustParseAddr("2001:db8::6")}, nil
-	}
-	return nil, errors.New("no such host")
-}
+// The short names of the fixtures that most tests use.
+var (
+	noon  = fixture.Noon
+	names = fixture.Resolve
+	equal = fixture.Equal
+	put   = fixture.Put
+)
 
 func planner() Planner { return Planner{Resolve: names, Now: noon} }
 
@@ -63,14 +54,6 @@ func ops(all []state.Op) string {
 		b.WriteString(o.String() + "\n")
 	}
 	return b.String()
-}
-
-func equal(t *testing.T, what string, got, want any) {
-	t.Helper()
-	values := cmpopts.EquateComparable(netip.Addr{}, netip.AddrPort{}, netip.Prefix{})
-	if d := cmp.Diff(want, got, values); d != "" {
-		t.Errorf("%s: got + want -\n%s", what, d)
-	}
 }
 
 func golden(t *testing.T, name, got string) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -86,20 +85,6 @@ func TestManyMistakesAreCut(t *testing.T) {
 	_, err := ParseReader("f", strings.NewReader(strings.Repeat("foo\n", 10000)))
 	if errs, _ := errors.AsType[Errors](err); len(errs) != MaxErrors+1 {
 		t.Errorf("got %d, want %d", len(errs), MaxErrors+1)
-	}
-}
-
-// put writes files into a new directory and goes there.
-func put(t *testing.T, files map[string]string) {
-	t.Helper()
-	t.Chdir(t.TempDir())
-	for name, text := range files {
-		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
 	}
 }
 

@@ -7,34 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"pen/internal/config/internal/fixture"
 	"pen/state"
 )
 
-const conditional = `acl office permit 192.0.2.0/24
-service front
-listen 80
-http
-route a.test a
-route b.test b
-path / deny if method TRACE
-service a
-path /api deny unless method GET
-path /api deny if header X-Debug
-path / deny if header User-Agent in /Crawlers except /robots.txt
-path /login request_rate 1/60 count if header User-Agent Old Bot/1.0;
-path /admin client_acl office unless method OPTIONS GET
-auth basic /users unless client office except /hook
-auth forward sso /check Remote-User if method PUT
-server a 10.0.0.1:80
-service b
-auth bearer /keys unless method OPTIONS
-server b 10.0.0.2:80
-service sso
-server c 10.0.0.3:80
-`
-
 func TestRemovalNamesTheCondition(t *testing.T) {
-	first := planned(t, conditional)
+	first := planned(t, fixture.Conditional)
 	for removal, line := range map[string]string{
 		"no path /api deny unless method HEAD GET":            "path /api deny unless method GET",
 		"no path /api deny if header x-debug":                 "path /api deny if header X-Debug",
@@ -43,7 +21,7 @@ func TestRemovalNamesTheCondition(t *testing.T) {
 		"no path / auth if method PUT":                        "auth forward sso /check Remote-User if method PUT",
 		"no path /admin client_acl unless method GET OPTIONS": "path /admin client_acl office unless method OPTIONS GET",
 	} {
-		second := planned(t, conditional+"service a "+removal+"\n")
+		second := planned(t, fixture.Conditional+"service a "+removal+"\n")
 		ops := state.Diff(first.View, second.View)
 		if len(ops) != 1 {
 			t.Fatalf("%s: got %v, want one operation", removal, ops)
@@ -149,4 +127,20 @@ func TestRevisionHasTheFilesOfKeysAndTexts(t *testing.T) {
 	query, _ := ParseControl("path")
 	equal(t, "lines", query.Reply(plan(t, statements).View, nil),
 		"auth bearer stored:keys unless method GET\npath / deny if header A in stored:bots except /a\npath /b deny if header A keys\n")
+}
+
+func TestConditionsAreReadAndWritten(t *testing.T) {
+	first := planned(t, fixture.Conditional)
+	query, _ := ParseControl("service a path")
+	equal(t, "lines", query.Reply(first.View, nil), `auth forward sso /check Remote-User if method PUT
+auth basic /users unless client office except /hook
+path / deny if header User-Agent in /Crawlers except /robots.txt
+path /admin client_acl office unless method OPTIONS GET
+path /api deny if header X-Debug
+path /api deny unless method GET
+path /login request_rate 1/60 count if header User-Agent Old Bot/1.0;
+`)
+	if ops := state.Diff(first.View, planned(t, writtenPlan(t, first)).View); len(ops) > 0 {
+		t.Errorf("written and read, it differs by %v", ops)
+	}
 }

@@ -14,7 +14,7 @@ const (
 	MaxFile    = 16 << 20 // bytes of all files that are read together
 	MaxDepth   = 16       // files that include one another
 	MaxFiles   = 256      // included files; one that is read twice counts twice
-	MaxErrors  = 100
+	MaxErrors  = 100      // errors of one kind that are reported
 
 	// maxStatements bounds the parser's memory; a statement takes about 1.4 KiB.
 	maxStatements = 200_000

@@ -63,6 +63,11 @@ func (c *checkRun) countries(l state.List, entries []state.ACLEntry) {
 	}
 }
 
+// Unlisted clients get the opposite of a list's last entry, so appending a deny to an allow list admits
+// everybody else. Nothing tells such a list from a block list with exceptions, so its author has to say
+// which it is. The messages name no entry, so that commands can go on changing a list that is stored
+// like this.
+
 // listEntries reports a list whose entries do not act as they read.
 func (c *checkRun) listEntries(l state.List) {
 	list := c.View.List(l)

@@ -11,8 +11,7 @@ import (
 // wantReport checks that a text has one finding with these words, or none for "", and whether it is an error.
 func wantReport(t *testing.T, text, want string, refused bool) {
 	t.Helper()
-	statements := read(t, strings.ReplaceAll(text, ", ", "\n")+"\n")
-	report := (Checker{}).Examine(plan(t, statements), statements)
+	report := examined(t, strings.ReplaceAll(text, ", ", "\n")+"\n")
 	if len(report) != min(len(want), 1) || !strings.Contains(fmt.Sprint(report), want) || report.OK() == refused {
 		t.Errorf("%s:\ngot %v, want %q, refused: %t", text, report, want, refused)
 	}
@@ -160,9 +159,8 @@ func TestCheckOfProxyHeaders(t *testing.T) {
 		"protocol udp\nproxy_out v1":                "error: proxy_out v1 is for protocol tcp: with datagrams each one begins with a header of version 2, use proxy_out v2",
 		"protocol udp\nacl 3 deny ::/0\nproxy_in 3": "",
 	} {
-		statements := read(t, rest+text+"\n")
 		var got []string
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, rest+text+"\n") {
 			got = append(got, f.Severity+": "+f.What)
 		}
 		if all := strings.Join(got, "\n"); all != want {
@@ -181,9 +179,8 @@ func TestCheckOfResolve(t *testing.T) {
 		"server 0 address www1 port 80\nserver 1 address www1 port 80\nresolve 5":  "",
 		"server 0 address www1 port 80\nserver 1 address www1 port 80\nno resolve": "warning: server 1 is the same as server 0",
 	} {
-		statements := read(t, "listen 8080\n"+text+"\n")
 		var got []string
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, "listen 8080\n"+text+"\n") {
 			got = append(got, f.Severity+": "+f.What)
 		}
 		if all := strings.Join(got, "\n"); all != want {

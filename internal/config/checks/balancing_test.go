@@ -15,7 +15,7 @@ func TestWeightsWithoutEffectAreReported(t *testing.T) {
 		"": true, "roundrobin": true, "prio": true, "hash compat": true, "hash\nhttp\ncookie a": true,
 		"hash": false, "weight": false, "leastconn": false, "weighted_roundrobin\nhttp\ncookie a": false, "server 0 weight 90": false,
 	} {
-		report := Checker{}.Examine(planned(t, servers+lines+"\n"), nil)
+		report := Checker{}.Examine(running(t, servers+lines+"\n"), nil)
 		if slices.ContainsFunc(report, func(f config.Finding) bool { return strings.Contains(f.What, "weights have no effect") }) != want {
 			t.Errorf("%q: got %v, want a warning: %t", lines, report, want)
 		}
@@ -83,19 +83,8 @@ func TestAnIdleCookieOverwritesNoOther(t *testing.T) {
 	}
 }
 
-func TestFollowIsReadAndWritten(t *testing.T) {
+func TestFollowNeedsAServiceThatRemembersClients(t *testing.T) {
 	const web = "listen 80\nserver 0 address 10.0.0.1 port 80\nservice tls\nlisten 443\nserver 0 address 10.0.0.1 port 443\n"
-	followed := planned(t, web+"follow default\n")
-	if got := followed.View.Service("tls").Follow; got != "default" {
-		t.Errorf("got %q", got)
-	}
-	text := writtenPlan(t, followed)
-	if !strings.Contains(text, "\nfollow default\n") {
-		t.Errorf("not in\n%s", text)
-	}
-	if got := planned(t, text+"service tls\nno follow\n").View.Service("tls").Follow; got != "" {
-		t.Errorf("taken back: got %q", got)
-	}
 	for line, want := range map[string]string{
 		"follow default":             "",
 		"follow tls":                 "8:1 error: service tls: follow tls: a service cannot follow itself",
@@ -103,9 +92,8 @@ func TestFollowIsReadAndWritten(t *testing.T) {
 		"follow default\nroundrobin": "8:1 error: service tls: follow has no effect with roundrobin, which chooses for each connection",
 		"follow other\nservice other\nlisten 90\nserver 0 address 10.0.0.9 port 1": "8:1 warning: service tls: follow other has no effect: no server of that service has an address that is also here",
 	} {
-		statements := read(t, "# a\n# b\n"+web+line+"\n")
 		var got []string
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, "# a\n# b\n"+web+line+"\n") {
 			got = append(got, fmt.Sprintf("%d:%d %s: %s", f.Line, f.Column, f.Severity, f.What))
 		}
 		if all := strings.Join(got, "\n"); all != want {

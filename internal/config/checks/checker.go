@@ -84,8 +84,7 @@ func (c Checker) examine(plan *config.Plan, statements []config.Statement, broke
 	return a.findings
 }
 
-// checkRun holds the state of the semantic checks, which find settings that parse but are invalid or
-// probably unintended. The checks of a feature are in that feature's file.
+// A checkRun is one run of all checks: its input, its findings so far, and what it computes only once.
 type checkRun struct {
 	Checker
 	*config.Plan

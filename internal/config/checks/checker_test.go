@@ -13,17 +13,18 @@ import (
 	"testing"
 
 	"pen/internal/config"
+	"pen/internal/config/internal/fixture"
 )
 
 // checked is the report on a file with a command line before it.
 func checked(t *testing.T, text string, args ...string) config.Report {
 	t.Helper()
-	put(t, map[string]string{"pen.conf": text})
+	fixture.Put(t, map[string]string{"pen.conf": text})
 	line, err := config.ParseArgs(append(args, "-F", "pen.conf"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Checker{Resolve: names}.Check(t.Context(), line)
+	return Checker{Resolve: fixture.Resolve}.Check(t.Context(), line)
 }
 
 const goodConf = "listen 8080\nserver 0 address 10.0.0.1 port 80\n"
@@ -58,12 +59,12 @@ func TestCheckFindsWhatIsSetTwice(t *testing.T) {
 		{"service web\nlisten 8081\nserver 0 address 10.0.0.2 port 80\ntimeout 9\nservice mail\nlisten 8082\nserver 0 address 10.0.0.3 port 80\ntimeout 8\n", ""},
 		{"timeout 4\ninclude timeout.conf\n", ""},
 	} {
-		put(t, map[string]string{"pen.conf": goodConf + c.conf, "more.conf": "server 0 address 10.0.0.2\n", "timeout.conf": "timeout 5\n"})
+		fixture.Put(t, map[string]string{"pen.conf": goodConf + c.conf, "more.conf": "server 0 address 10.0.0.2\n", "timeout.conf": "timeout 5\n"})
 		line, err := config.ParseArgs([]string{"-F", "pen.conf"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		report := Checker{Resolve: names}.Check(t.Context(), line)
+		report := Checker{Resolve: fixture.Resolve}.Check(t.Context(), line)
 		if got := strings.TrimSpace(fmt.Sprintln(report)); got != "["+c.want+"]" {
 			t.Errorf("%q: got %v\nwant %s", c.conf, got, c.want)
 		}
@@ -148,7 +149,7 @@ func TestCheckReportsEverythingInOneRun(t *testing.T) {
 	for _, f := range r {
 		got = append(got, f.String())
 	}
-	equal(t, "report", got, []string{
+	fixture.Equal(t, "report", got, []string{
 		`pen.conf:1:1: error: unknown keyword "foo"`,
 		`pen.conf:4:9: error: "x" for timeout, expected a number`,
 		`pen.conf:3:1: error: server 0 address nosuch: resolve nosuch: no such host`,
@@ -166,7 +167,7 @@ func TestReportForPrograms(t *testing.T) {
 	if err := json.Unmarshal(b.Bytes(), &got); err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "JSON", got, []map[string]any{{
+	fixture.Equal(t, "JSON", got, []map[string]any{{
 		"file": "pen.conf", "line": 3.0, "column": 1.0, "severity": "error", "what": `unknown keyword "tiemout"`, "hint": "timeout",
 	}})
 	b.Reset()
@@ -177,7 +178,7 @@ func TestReportForPrograms(t *testing.T) {
 
 func TestCheckOfAFileThatIsNotThere(t *testing.T) {
 	line, _ := config.ParseArgs([]string{"-F", "/nonexistent/pen.conf", "8080"})
-	r := Checker{Resolve: names}.Check(t.Context(), line)
+	r := Checker{Resolve: fixture.Resolve}.Check(t.Context(), line)
 	if r.OK() || r[0].String() != "/nonexistent/pen.conf: error: no such file or directory" {
 		t.Errorf("got %v", r)
 	}
@@ -185,8 +186,7 @@ func TestCheckOfAFileThatIsNotThere(t *testing.T) {
 
 func TestLimitsAreComparedOnlyWithAConnMaxThatWasGiven(t *testing.T) {
 	for given, want := range map[string]int{"": 0, "conn_max 500\n": 3} {
-		statements := read(t, given+"listen 8080\nserver 0 address 10.0.0.1 port 80 max 9\nqueue 1000\nidlers 300\nclient_conn_max 600\n")
-		if got := (Checker{}).Examine(plan(t, statements), statements); len(got) != want {
+		if got := examined(t, given+"listen 8080\nserver 0 address 10.0.0.1 port 80 max 9\nqueue 1000\nidlers 300\nclient_conn_max 600\n"); len(got) != want {
 			t.Errorf("%q: %v, want %d warnings", given, got, want)
 		}
 	}
@@ -262,7 +262,7 @@ func FuzzChecks(f *testing.F) {
 			t.Skip("files are another's matter")
 		}
 		statements, err := config.ParseReader("f", strings.NewReader(text))
-		p, errs := planner().PlanPartly(t.Context(), statements)
+		p, errs := planner.PlanPartly(t.Context(), statements)
 		for _, found := range (Checker{}).examine(p, statements, err != nil || len(errs) > 0) {
 			if found.What == "" {
 				t.Errorf("a finding without a text: %+v", found)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
+	"pen/internal/config/internal/fixture"
 )
 
 const (
@@ -86,7 +87,7 @@ func TestAGatewayMustOutlastANode(t *testing.T) {
 	}
 }
 
-const goodShop = shop + goodConf80
+const goodShop = fixture.Shop + goodConf80
 
 const goodConf80 = "listen 80\nserver 0 address 10.0.1.1 port 80\n"
 
@@ -111,26 +112,26 @@ func TestCheckFindsInACluster(t *testing.T) {
 		{"vip 10.0.0.10/24\n", "pen.conf:1:1: error: vip: only in a cluster: name it with `cluster NAME`"},
 		{"preempt never\n", "pen.conf:1:1: error: preempt: only in a cluster: name it with `cluster NAME`"},
 		{"timing lan\n", "pen.conf:1:1: error: timing: only in a cluster: name it with `cluster NAME`"},
-		{shop + "self 10.0.0.14\n", "pen.conf:5:1: error: self 10.0.0.14 is not among the peers"},
-		{shop + "self 10.0.0.11:7951\n", "pen.conf:5:1: error: self 10.0.0.11:7951 is not among the peers"},
-		{shop + "vip 10.0.0.12/24\n", "pen.conf:5:1: error: vip 10.0.0.12 is the address of a peer, which does not move"},
-		{shop + "vip 10.0.0.10/16\n", "pen.conf:5:1: error: vip 10.0.0.10 is given twice"},
-		{shop + "peers 10.0.0.1:witness 10.0.0.2:witness 10.0.0.3:witness\n", "pen.conf:5:1: error: all peers are witnesses: nobody can hold an address"},
-		{shop + "peers 10.0.0.1\n", "pen.conf:5:1: warning: one peer: no other node can take over"},
-		{shop + "peers 10.0.0.1 10.0.0.2\nquorum_loss hold\n", "pen.conf:5:1: warning: two peers and quorum_loss hold: when one of them is dead, the other has no majority and nobody holds an address; add a witness on a third machine"},
-		{shop + "quorum_loss fallback\n", "pen.conf:5:1: error: quorum_loss fallback is for two peers, but there are 3: the others could form a quorum without this node; use `quorum_loss hold`"},
-		{shop + "peers 10.0.0.1 10.0.0.2:witness 10.0.0.3:witness\n", "pen.conf:5:1: warning: only 10.0.0.1 can hold an address, the other peers are witnesses"},
-		{shop + strings.Repeat("vip 10.0.0.10/24\n", config.MaxVIPs), "pen.conf:68:1: error: more than 64 virtual addresses"},
-		{shop + "listen 10.0.0.11:80\n", "pen.conf:5:1: warning: 10.0.0.11:80 is not a virtual address: it does not move to another node"},
-		{strings.Replace(shop, "10.0.0.10/24", "fe80::1/64 dev eth0", 1) + "listen 80\n", "pen.conf:5:1: warning: pen cannot listen on a link-local address alone: write listen :::80"},
-		{shop + "vip fe80::1/64 dev eth0\nlisten fe80::1:80\n", "pen.conf:6:1: warning: pen cannot listen on a link-local address alone: write listen :::80"},
-		{shop + "listen *:7950\n", "pen.conf:5:1: error: *:7950 conflicts with the cluster port 7950"},
-		{shop + "control 10.0.0.10:8888\n", "pen.conf:5:1: error: control 10.0.0.10:8888 is on a virtual address, which is not always this node's"},
-		{shop + "control 10.0.0.11:7950\n", "pen.conf:5:1: error: control 10.0.0.11:7950 conflicts with the cluster port"},
-		{shop + "control *:80\nlisten 80\n", "pen.conf:5:1: error: control *:80 is already used by service default"},
+		{fixture.Shop + "self 10.0.0.14\n", "pen.conf:5:1: error: self 10.0.0.14 is not among the peers"},
+		{fixture.Shop + "self 10.0.0.11:7951\n", "pen.conf:5:1: error: self 10.0.0.11:7951 is not among the peers"},
+		{fixture.Shop + "vip 10.0.0.12/24\n", "pen.conf:5:1: error: vip 10.0.0.12 is the address of a peer, which does not move"},
+		{fixture.Shop + "vip 10.0.0.10/16\n", "pen.conf:5:1: error: vip 10.0.0.10 is given twice"},
+		{fixture.Shop + "peers 10.0.0.1:witness 10.0.0.2:witness 10.0.0.3:witness\n", "pen.conf:5:1: error: all peers are witnesses: nobody can hold an address"},
+		{fixture.Shop + "peers 10.0.0.1\n", "pen.conf:5:1: warning: one peer: no other node can take over"},
+		{fixture.Shop + "peers 10.0.0.1 10.0.0.2\nquorum_loss hold\n", "pen.conf:5:1: warning: two peers and quorum_loss hold: when one of them is dead, the other has no majority and nobody holds an address; add a witness on a third machine"},
+		{fixture.Shop + "quorum_loss fallback\n", "pen.conf:5:1: error: quorum_loss fallback is for two peers, but there are 3: the others could form a quorum without this node; use `quorum_loss hold`"},
+		{fixture.Shop + "peers 10.0.0.1 10.0.0.2:witness 10.0.0.3:witness\n", "pen.conf:5:1: warning: only 10.0.0.1 can hold an address, the other peers are witnesses"},
+		{fixture.Shop + strings.Repeat("vip 10.0.0.10/24\n", config.MaxVIPs), "pen.conf:68:1: error: more than 64 virtual addresses"},
+		{fixture.Shop + "listen 10.0.0.11:80\n", "pen.conf:5:1: warning: 10.0.0.11:80 is not a virtual address: it does not move to another node"},
+		{strings.Replace(fixture.Shop, "10.0.0.10/24", "fe80::1/64 dev eth0", 1) + "listen 80\n", "pen.conf:5:1: warning: pen cannot listen on a link-local address alone: write listen :::80"},
+		{fixture.Shop + "vip fe80::1/64 dev eth0\nlisten fe80::1:80\n", "pen.conf:6:1: warning: pen cannot listen on a link-local address alone: write listen :::80"},
+		{fixture.Shop + "listen *:7950\n", "pen.conf:5:1: error: *:7950 conflicts with the cluster port 7950"},
+		{fixture.Shop + "control 10.0.0.10:8888\n", "pen.conf:5:1: error: control 10.0.0.10:8888 is on a virtual address, which is not always this node's"},
+		{fixture.Shop + "control 10.0.0.11:7950\n", "pen.conf:5:1: error: control 10.0.0.11:7950 conflicts with the cluster port"},
+		{fixture.Shop + "control *:80\nlisten 80\n", "pen.conf:5:1: error: control *:80 is already used by service default"},
 		{goodShop + "server 1 address 10.0.0.10 port 80\n", "pen.conf:7:1: error: server 1 is pen's own listener 80"},
-		{shop + "listen *:80\nserver 1 address 10.0.0.10 port 80\n", "pen.conf:6:1: error: server 1 is pen's own listener *:80"},
-		{shop + "listen *:80\nserver 1 address 10.0.0.12 port 80\n", "pen.conf:6:1: error: server 1 is pen's own listener *:80"},
+		{fixture.Shop + "listen *:80\nserver 1 address 10.0.0.10 port 80\n", "pen.conf:6:1: error: server 1 is pen's own listener *:80"},
+		{fixture.Shop + "listen *:80\nserver 1 address 10.0.0.12 port 80\n", "pen.conf:6:1: error: server 1 is pen's own listener *:80"},
 		{goodShop + "service web\nlisten 10.0.0.10:80\n", "pen.conf:8:1: error: service web: 10.0.0.10:80 is already used by service default"},
 		{goodShop + "hash\nprio\n", "pen.conf:7:1: error: hash has no effect while weight or prio is on: keep one"},
 		{goodShop + "peers 10.0.0.1 10.0.0.1\n", "pen.conf:7:16: error: peers: 10.0.0.1:7950 is given twice"},
@@ -163,7 +164,7 @@ func TestOtherServicesMayHaveThePortOfAnAddressThatIsNotVirtual(t *testing.T) {
 
 func TestTheMachineIsAskedAboutACluster(t *testing.T) {
 	var told []Faults
-	checker := Checker{Resolve: names, Machine: func(p *config.Plan, faults Faults) []config.Problem {
+	checker := Checker{Resolve: fixture.Resolve, Machine: func(p *config.Plan, faults Faults) []config.Problem {
 		l := &p.Local
 		told = append(told, faults)
 		return []config.Problem{
@@ -173,24 +174,23 @@ func TestTheMachineIsAskedAboutACluster(t *testing.T) {
 		}
 	}}
 	check := func(conf string) []string {
-		statements := read(t, conf)
 		var all []string
-		for _, f := range checker.Examine(plan(t, statements), statements) {
+		for _, f := range checker.Examine(load(t, conf)) {
 			all = append(all, f.String())
 		}
 		return all
 	}
-	equal(t, "findings", check(goodShop+"vip 10.0.9.10/24\n"), []string{
+	fixture.Equal(t, "findings", check(goodShop+"vip 10.0.9.10/24\n"), []string{
 		"pen.conf:2:1: error: read k: no such file", "pen.conf:4:1: warning: no carrier", "pen.conf:7:1: error: no interface",
 	})
 	check(goodConf80)
 	check("cluster shop\n" + goodConf80)
 	check(goodConf80 + "log a.log\naccess_log a.log\n")
-	equal(t, "faults", told, []Faults{0, 0, FaultyCluster, FaultyLogs})
+	fixture.Equal(t, "faults", told, []Faults{0, 0, FaultyCluster, FaultyLogs})
 }
 
 func TestClusterKeyIsBesideTheFile(t *testing.T) {
-	put(t, map[string]string{"conf/pen.conf": "timeout 5\n"})
+	fixture.Put(t, map[string]string{"conf/pen.conf": "timeout 5\n"})
 	for options, want := range map[string]string{"-F conf/pen.conf": filepath.Join("conf", "cluster.key"), "-F conf/pen.conf --cluster-key k": "k", "": ""} {
 		line, err := config.ParseArgs(strings.Fields(options + " --cluster shop --peers 10.0.0.1 80 10.0.1.1"))
 		if err != nil {
@@ -198,8 +198,8 @@ func TestClusterKeyIsBesideTheFile(t *testing.T) {
 		}
 		var key string
 		report := Checker{Machine: func(p *config.Plan, _ Faults) []config.Problem { key = p.Local.ClusterKey; return nil }}.Check(t.Context(), line)
-		equal(t, "key with "+options, key, want)
-		equal(t, "passes with "+options, report.OK(), want != "")
+		fixture.Equal(t, "key with "+options, key, want)
+		fixture.Equal(t, "passes with "+options, report.OK(), want != "")
 	}
 }
 

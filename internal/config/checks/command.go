@@ -99,7 +99,7 @@ func addsHiddenPermit(s *config.Statement, v *state.View) bool {
 }
 
 // addsDenyToException reports whether a command adds a deny that cannot match to a block list in use. Such
-// a list may have others, see checks.hiddenDenies.
+// a list may have others, see checkRun.hiddenDenies.
 func addsDenyToException(s *config.Statement, before, after *state.View) bool {
 	if s.Keyword.Name != "acl" || !after.IsOpenable(s.List()) || config.IsClassicList(after, s.List()) {
 		return false
@@ -166,11 +166,6 @@ func (s *setting) actsElsewhere() bool {
 		return s.isSameIn([]*state.Service{other}) && (&setting{other, s.word, s.all}).whyIdle(&d) == ""
 	})
 }
-
-// Unlisted clients get the opposite of a list's last entry, so appending a deny to an allow list admits
-// everybody else. Nothing tells such a list from a block list with exceptions, so its author has to say
-// which it is. The messages name no entry, so that commands can go on changing a list that is stored
-// like this.
 
 var families = []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()}
 

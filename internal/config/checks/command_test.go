@@ -129,7 +129,7 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 		{"listen 80; server 0 address 10.0.0.1 port 80", "ssl_ciphers HIGH", "warning: ssl_ciphers has no effect"},
 		{"listen 80; server 0 address 10.0.0.1 port 80", "ssl_ca_file ca.pem", "error: ssl_ca_file has no effect"},
 	} {
-		p := planOf(t, c.file)
+		p := running(t, c.file)
 		p.Local.Mentioned = p.Mentioned
 		s, _ := config.ParseControl(c.command)
 		ops, err := config.Planner{View: p.View, Local: p.Local}.Ops(t.Context(), s)
@@ -147,7 +147,7 @@ func TestACommandIsJudgedByItsEffect(t *testing.T) {
 }
 
 func TestAnIdleCommandIsRefusedWithStoredConfigToo(t *testing.T) {
-	p := planOf(t, "service a; listen 80; server a 10.0.0.1:80")
+	p := running(t, "service a; listen 80; server a 10.0.0.1:80")
 	p.Local.Mentioned = p.Mentioned
 	p.Local.StoredConfig = true
 	for command, wantOK := range map[string]bool{"service a ssl_ca_file ca.pem": false, "service a timeout 9": true} {
@@ -163,7 +163,7 @@ func TestAnIdleCommandIsRefusedWithStoredConfigToo(t *testing.T) {
 }
 
 func TestATargetDeclinesItsEntrysLimitByCommandAndInConfig(t *testing.T) {
-	p := planOf(t, "service a; listen 80; http; route a.test b; service b; server a 10.0.0.2:80; service c; listen 81; server a 10.0.0.3:80")
+	p := running(t, "service a; listen 80; http; route a.test b; service b; server a 10.0.0.2:80; service c; listen 81; server a 10.0.0.3:80")
 	machine := state.New()
 	machine.Apply(state.Command{Ops: append([]state.Op{state.SetLevel{Level: state.BaseLevel}}, p.Ops...)})
 	run := func(command string) bool {
@@ -192,7 +192,7 @@ func TestATargetDeclinesItsEntrysLimitByCommandAndInConfig(t *testing.T) {
 }
 
 func TestConfigPrintsThatATargetDeclinesConnMax(t *testing.T) {
-	p := planOf(t, "service a; listen 80; http; conn_max 9; route a.test b; service b; conn_max auto; server a 10.0.0.2:80")
+	p := running(t, "service a; listen 80; http; conn_max 9; route a.test b; service b; conn_max auto; server a 10.0.0.2:80")
 	for _, l := range []config.Local{{}, p.Local} {
 		var text strings.Builder
 		if err := config.WriteBrief(&text, p.View, l, CommentOutIdle); err != nil {

@@ -3,6 +3,7 @@ package checks
 import (
 	"testing"
 
+	"pen/internal/config/internal/fixture"
 	"pen/state"
 )
 
@@ -78,5 +79,5 @@ func TestServersOfOneNameAreSharedBeforeTheyAreResolved(t *testing.T) {
 	}
 	web := service("web1", 81)
 	got := []bool{shareServer(web, service("web1", 81)), shareServer(web, service("web1", 82)), shareServer(web, service("web2", 81))}
-	equal(t, "the same server, another port, another name", got, []bool{true, false, false})
+	fixture.Equal(t, "the same server, another port, another name", got, []bool{true, false, false})
 }

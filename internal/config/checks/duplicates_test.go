@@ -3,6 +3,8 @@ package checks
 import (
 	"strings"
 	"testing"
+
+	"pen/internal/config/internal/fixture"
 )
 
 func TestALineThatCancelsAnother(t *testing.T) {
@@ -44,7 +46,7 @@ func TestALineThatCancelsAnother(t *testing.T) {
 		{"defaults; client_acl office; " + site + "client_acl bad", "", false},
 		{"defaults; client_acl office; " + site + "defaults; client_acl bad; " + other, "", false},
 	} {
-		put(t, map[string]string{"more.conf": "client_acl bad\n"})
+		fixture.Put(t, map[string]string{"more.conf": "client_acl bad\n"})
 		got, report := findingsOf(t, Checker{}, lists+c.text)
 		if len(got) != min(len(c.want), 1) || report.OK() == c.refused || c.want != "" && (!strings.Contains(got[0], c.want) || report[0].Strict != c.refused) {
 			t.Errorf("%s:\ngot  %q\nwant %q, refused: %t", c.text, got, c.want, c.refused)
@@ -53,7 +55,7 @@ func TestALineThatCancelsAnother(t *testing.T) {
 }
 
 func TestAGuardThatAnIncludedFileCancelsIsAWarningEverywhere(t *testing.T) {
-	put(t, map[string]string{"more.conf": "client_acl b\n"})
+	fixture.Put(t, map[string]string{"more.conf": "client_acl b\n"})
 	got, report := findingsOf(t, Checker{}, "acl a permit 10.0.0.2; acl b deny 10.0.0.3; listen 80; server a 10.0.0.1:80; client_acl a; include more.conf")
 	if len(got) != 1 || !report.OK() {
 		t.Errorf("got %q, want a warning", got)

@@ -7,7 +7,7 @@ import (
 	"pen/state"
 )
 
-// position identifies a setting. checks.positions maps it to the last statement that set it.
+// position identifies a setting. checkRun.positions maps it to the last statement that set it.
 type position struct {
 	service, word string
 	index         int
@@ -25,7 +25,7 @@ func positionOf(s *config.Statement) position {
 	return p
 }
 
-// listPosition returns the key of an access list in checks.positions.
+// listPosition returns the key of an access list in checkRun.positions.
 func listPosition(l state.List) position {
 	if l.Name != "" {
 		return position{word: "acl " + l.Name}
@@ -145,7 +145,7 @@ func (c *checkRun) writerOf(at position) *config.Statement {
 	return nil
 }
 
-// writersOf returns the value of checks.writers. A file of `write` only records what commands have left.
+// writersOf returns the value of checkRun.writers. A file of `write` only records what commands have left.
 func writersOf(statements []config.Statement) map[config.Pos]*config.Statement {
 	all := map[config.Pos]*config.Statement{}
 	for i := range statements {
@@ -174,7 +174,7 @@ func (c *checkRun) fault(at config.Pos, what string) config.Finding {
 	return f
 }
 
-// savedFiles returns the value of checks.saved.
+// savedFiles returns the value of checkRun.saved.
 func savedFiles(statements []config.Statement) map[string]bool {
 	if !config.Saved(statements) {
 		return nil

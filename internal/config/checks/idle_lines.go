@@ -10,7 +10,7 @@ import (
 	"pen/state"
 )
 
-// A line is idle if it has no effect where it stands. keyword_needs.go declares the preconditions
+// A line is idle if it has no effect where it stands. needs.go declares the preconditions
 // ("needs") of each keyword, and this file reports the lines whose preconditions are not met.
 
 // A declaration says what a keyword needs in order to act.

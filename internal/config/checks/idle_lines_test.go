@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
+	"pen/internal/config/internal/fixture"
 )
 
 func TestOptionsThatTheEngineIgnoresAreReported(t *testing.T) {
@@ -27,9 +28,8 @@ func TestOptionsThatTheEngineIgnoresAreReported(t *testing.T) {
 		"acl lb permit 10.0.0.0/8\ntarpit_acl lb":                 {"tarpit_acl has no effect without dsr_if"},
 		"http\nproxy_out v2\nidle_timeout 30\nkeepalive":          nil,
 	} {
-		statements := read(t, "listen 10.0.0.10:80\nserver 0 address 10.0.0.21 port 80\n"+text+"\n")
 		var got []string
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, "listen 10.0.0.10:80\nserver 0 address 10.0.0.21 port 80\n"+text+"\n") {
 			got = append(got, f.What)
 			if f.Strict != f.Idle || f.Line < 3 {
 				t.Errorf("%q: got %v, want a fault for each idle line, at its keyword", text, f)
@@ -45,7 +45,7 @@ func TestEverySettingDeclaresWhatItNeeds(t *testing.T) {
 	for _, k := range keywords() {
 		isSetting := k.Contexts&config.InFile != 0 && (k.Kind == config.KindReplicated || k.Kind == config.KindLocal)
 		if _, declared := declarations[k.Name]; isSetting && !declared {
-			t.Errorf("%s has no declaration in keyword_needs.go", k.Name)
+			t.Errorf("%s has no declaration in needs.go", k.Name)
 		}
 		if d := declarations[k.Name]; isSetting && k.Name != "listen" && k.Name != "http_errors" && k.PerService != (d.side != anywhere) {
 			t.Errorf("%s: a keyword has a side if, and only if, it is about a service", k.Name)
@@ -61,8 +61,7 @@ func TestEverySettingDeclaresWhatItNeeds(t *testing.T) {
 // findingsOf returns the report on a file whose lines are separated by "; ".
 func findingsOf(t *testing.T, c Checker, text string) (all []string, r config.Report) {
 	t.Helper()
-	statements := read(t, strings.ReplaceAll(text, "; ", "\n"))
-	r = c.Examine(plan(t, statements), statements)
+	r = c.Examine(load(t, strings.ReplaceAll(text, "; ", "\n")))
 	for _, f := range r {
 		all = append(all, fmt.Sprintf("%d %s", f.Line, f.What))
 	}
@@ -194,7 +193,7 @@ func TestAParkedServiceOnlyGetsWarnings(t *testing.T) {
 
 // What a keyword requires is an error wherever the setting comes from.
 func TestRequirementsNeedNoStatements(t *testing.T) {
-	p := plan(t, read(t, "defaults\nrequest_rate 1/1\nservice a\nlisten 80\nserver a 10.0.0.1:80\nservice b\nlisten 81\nhttp\nserver a 10.0.0.1:80\n"))
+	p := running(t, "defaults\nrequest_rate 1/1\nservice a\nlisten 80\nserver a 10.0.0.1:80\nservice b\nlisten 81\nhttp\nserver a 10.0.0.1:80\n")
 	if r := (Checker{}).Examine(p, nil).Lenient(); len(r) != 1 || r.OK() || !strings.HasPrefix(r[0].What, "service a: request_rate needs http") {
 		t.Errorf("got %v", r)
 	}
@@ -205,7 +204,7 @@ func TestASiteFileNeedsNoLinesOfTheNode(t *testing.T) {
 	if got := checked(t, text); len(got) != 2 || !strings.Contains(got[0].What, "that line belongs in pen.conf") {
 		t.Errorf("pen.conf: got %v, want two warnings", got)
 	}
-	put(t, map[string]string{"site.conf": text})
+	fixture.Put(t, map[string]string{"site.conf": text})
 	line, err := config.ParseArgs([]string{"-F", "site.conf"})
 	if err != nil {
 		t.Fatal(err)
@@ -216,7 +215,7 @@ func TestASiteFileNeedsNoLinesOfTheNode(t *testing.T) {
 }
 
 func TestTheOutputOfConfigPassesTheCheck(t *testing.T) {
-	p := planOf(t, "defaults; health tcp; health_rise 3; service plain; listen 80; http; redirect https; service site; listen 81; server a 10.0.0.1:80")
+	p := running(t, "defaults; health tcp; health_rise 3; service plain; listen 80; http; redirect https; service site; listen 81; server a 10.0.0.1:80")
 	var text strings.Builder
 	if err := config.WriteBrief(&text, p.View, p.Local, CommentOutIdle); err != nil {
 		t.Fatal(err)
@@ -231,7 +230,7 @@ func TestTheOutputOfConfigPassesTheCheck(t *testing.T) {
 func TestServersThatComeAndGoLeaveNoFault(t *testing.T) {
 	const site = "service a; listen 80 81; server a 10.0.0.1; "
 	for _, text := range []string{"server b 10.0.0.2", "server b 10.0.0.2:80 prio 2 weight 2 health_port 9", "balance weight", "queue 5; resolve 9"} {
-		if got := (Checker{}).Examine(planOf(t, site+text), nil).Strict(); len(got) > 0 {
+		if got := (Checker{}).Examine(running(t, site+text), nil).Strict(); len(got) > 0 {
 			t.Errorf("%s: got %v, want no fault", text, got)
 		}
 	}
@@ -246,7 +245,7 @@ func TestRoutesOfDefaultsAreNotComparedWithEachOther(t *testing.T) {
 	for i := range 10 {
 		fmt.Fprintf(&text, "service s%d; listen %d; server a 10.0.0.1:80; ", i, 8000+i)
 	}
-	p := planOf(t, text.String())
+	p := running(t, text.String())
 	c := &checkRun{Plan: p}
 	from, to := p.View.Service("s9"), p.View.Service("s0")
 	var skip *skippedRoute
@@ -314,7 +313,7 @@ func TestALimitBeforeRoutesNeedsItsTargets(t *testing.T) {
 		"defaults, client_conn_max 2, service front, listen 80, http, " + site:                "",
 	} {
 		wantReport(t, text, want, want != "")
-		if got := (Checker{}).Examine(planOf(t, strings.ReplaceAll(text, ", ", "; ")), nil); len(got) > 0 {
+		if got := (Checker{}).Examine(running(t, strings.ReplaceAll(text, ", ", "; ")), nil); len(got) > 0 {
 			t.Errorf("%s, without its lines: got %v", text, got)
 		}
 	}
@@ -417,7 +416,7 @@ func TestADivertThatCannotAct(t *testing.T) {
 func TestOnlyASavedFileIsExemptFromRefusals(t *testing.T) {
 	const fault = "ssl_servers_ca_file /ca\n"
 	for saved, want := range map[string]bool{"": false, fault: true} {
-		put(t, map[string]string{"saved.conf": generated + "now\nlisten 80\nserver a 10.0.0.1:80\n" + saved})
+		fixture.Put(t, map[string]string{"saved.conf": generated + "now\nlisten 80\nserver a 10.0.0.1:80\n" + saved})
 		text := "include saved.conf\n"
 		if saved == "" {
 			text += fault

@@ -32,9 +32,8 @@ func TestChecksOfSeveralPorts(t *testing.T) {
 
 		"cluster c\npeers 10.0.0.1:150 10.0.0.2:150 10.0.0.3:150\n" + ftp: "150 conflicts with the cluster port",
 	} {
-		statements := read(t, text)
 		var errs []string
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, text) {
 			if f.Severity == config.SeverityError {
 				errs = append(errs, f.What)
 			}

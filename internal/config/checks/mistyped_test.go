@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
+	"pen/internal/config/internal/fixture"
 )
 
 const siteWithHTTP = "service site\nlisten 80\nhttp\nserver a 10.0.0.1:80\n"
@@ -63,8 +64,7 @@ func TestWordsOfOtherProgramsAreNoFreeText(t *testing.T) {
 // warningsWith counts the warnings about a valid file that contain part.
 func warningsWith(t *testing.T, text, part string) (n int) {
 	t.Helper()
-	statements := read(t, text)
-	for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+	for _, f := range examined(t, text) {
 		if f.Severity == config.SeverityWarning && f.Line > 0 && strings.Contains(f.What, part) {
 			n++
 		}
@@ -104,12 +104,12 @@ func TestATimeThatLooksLikeMillisecondsNeedsItsUnit(t *testing.T) {
 				t.Errorf("%s: got %q, want no finding", line, got)
 			}
 		}
-		p := planOf(t, site+bare+"s")
+		p := running(t, site+bare+"s")
 		var draft config.Draft
 		var saved, brief, drafted strings.Builder
 		added := draft.Add("", strings.Fields(bare)...)
 		_, err := draft.WriteTo(&drafted)
-		if err := errors.Join(added, err, config.Write(&saved, p.View, p.Local, noon), config.WriteBrief(&brief, p.View, p.Local, CommentOutIdle)); err != nil {
+		if err := errors.Join(added, err, config.Write(&saved, p.View, p.Local, fixture.Noon), config.WriteBrief(&brief, p.View, p.Local, CommentOutIdle)); err != nil {
 			t.Fatal(err)
 		}
 		for _, text := range []string{saved.String(), brief.String(), drafted.String()} {
@@ -126,22 +126,21 @@ func TestATimeThatLooksLikeMillisecondsNeedsItsUnit(t *testing.T) {
 func TestCheckOfRules(t *testing.T) {
 	const server = "server 0 address 10.0.0.2 port 80\n"
 	for text, want := range map[string]string{
-		"http\nrespond 200\n":                                                    "",
-		"http\nroute * gone\nservice gone\nredirect to /\n":                      "",
-		"respond 200\n":                                                          "2 error: respond needs http",
-		"route * gone\nservice gone\nredirect to /\n":                            "4 error: service gone: redirect needs http",
-		"http\nrespond 200\nredirect to /\n":                                     "3 error: respond and redirect to both",
-		"header request remove A\n" + server:                                     "2 error: header needs http",
-		"cookie a\n" + server:                                                    "2 error: cookie has no effect without http",
-		"http\nheader response set A \"max-age=1\"\n" + server:                   "3 warning: header A: the quotes are sent",
-		"http\ncookie a\nroute */a shop\n" + server + shopService + "cookie a\n": "8 warning: service shop: service default also sets the cookie a",
-		"http\ncookie_attributes Secure\n" + server:                              "3 error: cookie_attributes has no effect without cookie",
-		"http\ncookie a\nroute */a shop\n" + server + shopService + "cookie a\ncookie_attributes Path=/a\n": "",
-		"http\ncookie a\nroute a.test shop\n" + server + shopService + "cookie a\n":                         "",
+		"http\nrespond 200\n":                                  "",
+		"http\nroute * gone\nservice gone\nredirect to /\n":    "",
+		"respond 200\n":                                        "2 error: respond needs http",
+		"route * gone\nservice gone\nredirect to /\n":          "4 error: service gone: redirect needs http",
+		"http\nrespond 200\nredirect to /\n":                   "3 error: respond and redirect to both",
+		"header request remove A\n" + server:                   "2 error: header needs http",
+		"cookie a\n" + server:                                  "2 error: cookie has no effect without http",
+		"http\nheader response set A \"max-age=1\"\n" + server: "3 warning: header A: the quotes are sent",
+		"http\ncookie a\nroute */a shop\n" + server + fixture.ShopService + "cookie a\n":                            "8 warning: service shop: service default also sets the cookie a",
+		"http\ncookie_attributes Secure\n" + server:                                                                 "3 error: cookie_attributes has no effect without cookie",
+		"http\ncookie a\nroute */a shop\n" + server + fixture.ShopService + "cookie a\ncookie_attributes Path=/a\n": "",
+		"http\ncookie a\nroute a.test shop\n" + server + fixture.ShopService + "cookie a\n":                         "",
 	} {
-		statements := read(t, "listen 8080\n"+text)
 		got := ""
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, "listen 8080\n"+text) {
 			got += fmt.Sprintf("%d %s: %s\n", f.Line, f.Severity, f.What)
 		}
 		if !strings.HasPrefix(got, want) || want == "" && got != "" {

@@ -10,7 +10,7 @@ import (
 	"pen/state"
 )
 
-// declarations hold the preconditions of each setting; see check_idle_lines.go. Every keyword that is a
+// declarations hold the preconditions of each setting; see idle_lines.go. Every keyword that is a
 // setting has an entry.
 var declarations = byKeyword(map[string]declaration{
 	// At the listener.
@@ -18,7 +18,7 @@ var declarations = byKeyword(map[string]declaration{
 	"serve_standby":  {side: atListener, needs: []need{withHolder, withStandbyListener}},
 	"http_forwarded": {side: atListener, needs: []need{withOwnHTTP}},
 	"acme_dir":       {side: atListener, needs: []need{withOwnHTTP}},
-	"divert":         {side: atClients, guards: true, needs: []need{withOwnServers}}, // checks.diverts refuses it without listen
+	"divert":         {side: atClients, guards: true, needs: []need{withOwnServers}}, // checkRun.diverts refuses it without listen
 	"proxy_in":       {side: atListener, guards: true},
 	"client_from": {
 		side: atListener, guards: true, needs: []need{withAddresses},
@@ -53,7 +53,7 @@ var declarations = byKeyword(map[string]declaration{
 	"respond":                              {side: atClients, requires: []need{fails("needs http", lacksRequests)}},
 	"header":                               {side: atClients, requires: []need{fails("needs http", lacksRequests)}},
 	"redirect":                             {side: atClients, requires: []need{fails("needs http", redirectLacksRequests)}},
-	"auth path":                            {side: atClients, guards: true, needs: []need{withASite}}, // checks.restrictions checks the needs of each line
+	"auth path":                            {side: atClients, guards: true, needs: []need{withASite}}, // checkRun.restrictions checks the needs of each line
 	"body_max":                             {side: atClients, guards: true, requires: []need{fails("needs http", lacksRequests)}},
 	"maintenance": {
 		side: atClients, guards: true,

@@ -77,7 +77,7 @@ func (c *checkRun) unreachablePort(word, text string) {
 	at, name := position{"", word, 0}, c.View.Global.ControlACL
 	list := c.View.List(name)
 	switch {
-	case list == nil: // checks.list reports it
+	case list == nil: // checkRun.list reports it
 	case len(list.Entries) == 0 && word == "control": // the operator would be locked out
 		c.errorf(at, "%s %s is open to the network, and control_acl is list %v, which is empty", word, text, name)
 	case len(list.Entries) == 0:

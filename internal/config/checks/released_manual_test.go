@@ -15,6 +15,7 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 
 	"pen/internal/config"
+	"pen/internal/config/internal/fixture"
 	"pen/state"
 )
 
@@ -49,7 +50,7 @@ func TestExamplesOfTheReleasedManualKeepTheirMeaning(t *testing.T) {
 	}
 	for _, f := range manual.Files {
 		example, want, _ := strings.Cut(string(f.Data), outcomeMark)
-		equal(t, f.Name, outcomeOf(t, dir, example), want)
+		fixture.Equal(t, f.Name, outcomeOf(t, dir, example), want)
 	}
 }
 
@@ -70,7 +71,7 @@ func outcomeOf(t *testing.T, dir, text string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := config.Planner{Resolve: config.NoLookup, AllowUnresolved: true, Local: line.Local, Now: noon}.Plan(t.Context(), statements)
+	p, err := config.Planner{Resolve: config.NoLookup, AllowUnresolved: true, Local: line.Local, Now: fixture.Noon}.Plan(t.Context(), statements)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,41 +5,23 @@ import (
 	"strings"
 	"testing"
 
-	"pen/internal/config"
-	"pen/state"
+	"pen/internal/config/internal/fixture"
 )
 
-func TestRestrictionsAreReadAndWritten(t *testing.T) {
-	first := planned(t, restricted)
-	query, _ := config.ParseControl("service a path")
-	equal(t, "lines", query.Reply(first.View, nil), `auth forward sso /check?a Remote-User Remote-Groups except /oauth2 =/ /c$/
-path /.git deny
-path /admin auth basic /admins
-path /admin client_acl office
-path /login* request_rate 10/60 count
-path /voilà%20é deny except /voilà%20é/a
-`)
-	if report := (Checker{}).Examine(first, read(t, restricted)); len(report) > 0 {
-		t.Errorf("got %v", report)
+func TestSoundRestrictionsHaveNoFinding(t *testing.T) {
+	for _, text := range []string{fixture.Restricted, fixture.Conditional} {
+		if report := examined(t, text); len(report) > 0 {
+			t.Errorf("got %v", report)
+		}
 	}
-	if ops := state.Diff(first.View, planned(t, writtenPlan(t, first)).View); len(ops) > 0 {
-		t.Errorf("written and read, it differs by %v", ops)
-	}
-	second := planned(t, restricted+"service a no path /admin auth\n")
-	ops := state.Diff(first.View, second.View)
-	equal(t, "differences", config.Differences(first.View, second.View), []config.Difference{{Line: "service a path /admin auth basic /admins", Subject: config.Subjects(ops[0])}})
 }
 
-func TestTheWordHostNeedsARuleAndLevel9(t *testing.T) {
+func TestTheWordHostNeedsARule(t *testing.T) {
 	const line = "service a path /b auth forward sso / host Remote-User except /b/c\n"
 	for rule, want := range map[string]int{"": 1, "service sso header request set host sso.test\n": 0} {
-		statements := read(t, restricted+line+rule)
-		p := plan(t, statements)
+		p, statements := load(t, fixture.Restricted+line+rule)
 		if report := (Checker{}).Examine(p, statements); len(report) != want || !report.OK() {
 			t.Errorf("%q: got %v, want %d warnings", rule, report, want)
-		}
-		if ops := state.Diff(p.View, planned(t, writtenPlan(t, p)).View); len(ops) > 0 {
-			t.Errorf("written and read, it differs by %v", ops)
 		}
 	}
 }
@@ -63,8 +45,7 @@ func TestRestrictionsThatCannotActAreErrors(t *testing.T) {
 		{"service a auth basic /other", "auth is set twice", true},
 		{"defaults\npath /a deny", "no new service follows", true},
 	} {
-		statements := read(t, restricted+c.more+"\n")
-		p := plan(t, statements)
+		p, statements := load(t, fixture.Restricted+c.more+"\n")
 		if !c.ofText {
 			statements = nil
 		}
@@ -74,59 +55,16 @@ func TestRestrictionsThatCannotActAreErrors(t *testing.T) {
 	}
 }
 
-func TestAPatternAsAPathIsRefusedAndItsEscapeIsPrinted(t *testing.T) {
-	for pattern, escaped := range map[string]string{
-		"/admin/.* deny":          "/admin/%2E* deny",
-		"/admin/.*/delete deny":   "/admin/%2E*/delete deny",
-		"/.* request_rate 1/1":    "/%2E* request_rate 1/1",
-		"/admin(.*) deny":         "/admin%28.*) deny",
-		"/admin/:id/delete deny":  "/admin/%3Aid/delete deny",
-		"/a/<id>/[b]/(v1)/c deny": "/a/%3Cid>/%5Bb]/%28v1)/c deny",
-	} {
+func TestAPatternAsAPathIsRefusedWithItsEscape(t *testing.T) {
+	for pattern, escaped := range fixture.PatternsAsPaths {
 		wantFault(t, "path "+pattern, "or "+strings.Fields(escaped)[0]+" if you mean")
 		wantFault(t, "path "+escaped, "")
-		stored := planned(t, siteWithHTTP+"path "+pattern+"\n")
-		written := writtenPlan(t, stored)
-		if !strings.Contains(written, "path "+escaped+"\n") || len(state.Diff(stored.View, planned(t, written).View)) > 0 {
-			t.Errorf("%s: want the same settings with %s, got\n%s", pattern, escaped, written)
-		}
-		query, _ := config.ParseControl("service site path")
-		equal(t, "reply", query.Reply(stored.View, nil), "path "+escaped+"\n")
 	}
 }
 
 func TestRealPathsNeedNoEscape(t *testing.T) {
-	for _, path := range []string{"/wiki/Special:Export", "/@user", "/wiki/Go_(game)", "/a[1]", "/.*", "/.*.swp", "/.git", "/backup.*.sql"} {
-		line := "path " + path + " deny"
-		wantFault(t, line, "")
-		if written := writtenPlan(t, planned(t, siteWithHTTP+line+"\n")); !strings.Contains(written, line+"\n") {
-			t.Errorf("%s: got\n%s", line, written)
-		}
-	}
-}
-
-func examined(t *testing.T, text string) config.Report {
-	t.Helper()
-	statements := read(t, text)
-	return Checker{}.Examine(plan(t, statements), statements)
-}
-
-func TestConditionsAreReadAndWritten(t *testing.T) {
-	first := planned(t, conditional)
-	query, _ := config.ParseControl("service a path")
-	equal(t, "lines", query.Reply(first.View, nil), `auth forward sso /check Remote-User if method PUT
-auth basic /users unless client office except /hook
-path / deny if header User-Agent in /Crawlers except /robots.txt
-path /admin client_acl office unless method OPTIONS GET
-path /api deny if header X-Debug
-path /api deny unless method GET
-path /login request_rate 1/60 count if header User-Agent Old Bot/1.0;
-`)
-	if report := examined(t, conditional); len(report) > 0 {
-		t.Errorf("got %v", report)
-	}
-	if ops := state.Diff(first.View, planned(t, writtenPlan(t, first)).View); len(ops) > 0 {
-		t.Errorf("written and read, it differs by %v", ops)
+	for _, path := range fixture.RealPaths {
+		wantFault(t, "path "+path+" deny", "")
 	}
 }
 
@@ -163,7 +101,7 @@ func TestFindingsAboutConditions(t *testing.T) {
 		{"service b no auth", hint, "no auth removes nothing, and leaves `auth unless method OPTIONS`"},
 		{"service b auth bearer /keys\nservice b no auth", "", ""},
 	} {
-		report := examined(t, conditional+c.more+"\n")
+		report := examined(t, fixture.Conditional+c.more+"\n")
 		kind := ""
 		for _, f := range report {
 			if strings.Contains(f.What, c.want) {

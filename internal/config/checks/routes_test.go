@@ -7,33 +7,33 @@ import (
 	"testing"
 
 	"pen/internal/config"
+	"pen/internal/config/internal/fixture"
 )
 
 func TestCheckOfRoutes(t *testing.T) {
 	for text, want := range map[string]string{
-		"route a.test shop\n" + shopService:                                       "",
-		"http\nroute a.test/x shop\nroute * shop\n" + shopService:                 "",
-		"http\nredirect https\n":                                                  "",
-		"redirect https\n":                                                        "2 error: redirect needs http",
-		"http\nroute a.test default\n":                                            "3 warning: route a.test: service default has no servers",
-		"http\nroute a.test default\nredirect https\n":                            "",
-		"route @nontls shop\nroute a.test shop\n" + shopService:                   "",
-		"http\nroute @nontls shop\n" + shopService:                                "3 error: route @nontls can never match",
-		"ssl_certificate /c\nroute @nontls shop\n" + shopService:                  "",
-		"http\nroute */a shop nocase\nroute */A shop\n" + shopService:             "",
-		"http\nroute */a shop nocase\nroute */A shop nocase\n" + shopService:      "3 warning: route */a can never match: with nocase, route */A takes",
-		"route a.test shpo\n":                                                     "2 error: route a.test: unknown service shpo",
-		"route a.test/x shop\n" + shopService:                                     "2 error: route a.test/x can never match",
-		"route 10.0.0.10 shop\n" + shopService:                                    "2 error: route 10.0.0.10 can never match",
-		"route * shop\n" + shopService + "protocol udp\n":                         "2 error: route *: routes are between services of TCP",
-		"route * shop\n" + shopService + "ssl_certificate /c\n":                   "2 error: route *: without http and ssl_certificate here TLS passes unopened",
-		"route * shop\n" + shopService + "route b.test default\n":                 "5 error: service shop: route b.test has no effect without listen",
-		"route a.test default\nroute A.test shop\n" + shopService:                 "3 error: route a.test is set twice",
-		"http\nroute * shop\n" + shopService + "ssl_client_certificate require\n": "3 error: route *: service shop requires a client certificate, and this port has no TLS",
+		"route a.test shop\n" + fixture.ShopService:                                       "",
+		"http\nroute a.test/x shop\nroute * shop\n" + fixture.ShopService:                 "",
+		"http\nredirect https\n":                                                          "",
+		"redirect https\n":                                                                "2 error: redirect needs http",
+		"http\nroute a.test default\n":                                                    "3 warning: route a.test: service default has no servers",
+		"http\nroute a.test default\nredirect https\n":                                    "",
+		"route @nontls shop\nroute a.test shop\n" + fixture.ShopService:                   "",
+		"http\nroute @nontls shop\n" + fixture.ShopService:                                "3 error: route @nontls can never match",
+		"ssl_certificate /c\nroute @nontls shop\n" + fixture.ShopService:                  "",
+		"http\nroute */a shop nocase\nroute */A shop\n" + fixture.ShopService:             "",
+		"http\nroute */a shop nocase\nroute */A shop nocase\n" + fixture.ShopService:      "3 warning: route */a can never match: with nocase, route */A takes",
+		"route a.test shpo\n":                                                             "2 error: route a.test: unknown service shpo",
+		"route a.test/x shop\n" + fixture.ShopService:                                     "2 error: route a.test/x can never match",
+		"route 10.0.0.10 shop\n" + fixture.ShopService:                                    "2 error: route 10.0.0.10 can never match",
+		"route * shop\n" + fixture.ShopService + "protocol udp\n":                         "2 error: route *: routes are between services of TCP",
+		"route * shop\n" + fixture.ShopService + "ssl_certificate /c\n":                   "2 error: route *: without http and ssl_certificate here TLS passes unopened",
+		"route * shop\n" + fixture.ShopService + "route b.test default\n":                 "5 error: service shop: route b.test has no effect without listen",
+		"route a.test default\nroute A.test shop\n" + fixture.ShopService:                 "3 error: route a.test is set twice",
+		"http\nroute * shop\n" + fixture.ShopService + "ssl_client_certificate require\n": "3 error: route *: service shop requires a client certificate, and this port has no TLS",
 	} {
-		statements := read(t, "listen 8080\n"+text)
 		got := ""
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, "listen 8080\n"+text) {
 			got += fmt.Sprintf("%d %s: %s\n", f.Line, f.Severity, f.What)
 		}
 		if !strings.HasPrefix(got, want) || want == "" && got != "" {
@@ -43,10 +43,9 @@ func TestCheckOfRoutes(t *testing.T) {
 }
 
 func TestCheckOfClosedPaths(t *testing.T) {
-	const services = shopService + "service closed\nrespond 403\nservice staff\nclient_acl 1\nserver 0 address 10.0.0.2 port 80\n"
+	const services = fixture.ShopService + "service closed\nrespond 403\nservice staff\nclient_acl 1\nserver 0 address 10.0.0.2 port 80\n"
 	advice := func(routes string) string {
-		statements := read(t, "acl 1 permit 10.0.0.5\nlisten 8080\nhttp\nroute "+strings.ReplaceAll(routes, ", ", "\nroute ")+"\n"+services)
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, "acl 1 permit 10.0.0.5\nlisten 8080\nhttp\nroute "+strings.ReplaceAll(routes, ", ", "\nroute ")+"\n"+services) {
 			if _, rest, ok := strings.Cut(f.What, "add `route "); ok && f.Strict {
 				route, _, _ := strings.Cut(rest, "`")
 				return route
@@ -105,9 +104,8 @@ func TestSkippedRoutesWithOptions(t *testing.T) {
 		{"* shop\nroute */admin closed", "*/admin closed nocase", "*/admin closed nocase"},
 		{"* shop\nroute */admin closed nocase", "*/admin closed nocase", ""},
 	} {
-		statements := read(t, "listen 8080\nhttp\nroute "+c[0]+"\n"+shopService+"listen 8081\nhttp\nroute "+c[1]+"\nservice closed\nrespond 403\n")
 		got := ""
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, "listen 8080\nhttp\nroute "+c[0]+"\n"+fixture.ShopService+"listen 8081\nhttp\nroute "+c[1]+"\nservice closed\nrespond 403\n") {
 			if _, rest, ok := strings.Cut(f.What, "only one: add `route "); ok {
 				got, _, _ = strings.Cut(rest, "`")
 			}
@@ -138,9 +136,8 @@ func TestATargetThatVerifiesClientsOtherwiseIsReported(t *testing.T) {
 		{"ssl_ca_path /more\n", port + "ssl_client_certificate off\n", false},
 	} {
 		for _, way := range []string{"route */a shop\n", "divert method PUT shop\n"} {
-			text := "listen 443\nserver a 10.0.0.2:80\n" + verifying + c.ofListener + way + shopService + verifying + c.ofTarget
-			statements := read(t, text)
-			findings := Checker{}.Examine(plan(t, statements), statements)
+			text := "listen 443\nserver a 10.0.0.2:80\n" + verifying + c.ofListener + way + fixture.ShopService + verifying + c.ofTarget
+			findings := examined(t, text)
 			got := slices.ContainsFunc(findings, func(f config.Finding) bool {
 				return f.Strict && (strings.Contains(f.What, "bypass the CAs") || strings.Contains(f.What, "handshake cannot know"))
 			})
@@ -156,24 +153,23 @@ func TestCheckOfAnswersInRoutes(t *testing.T) {
 	for _, c := range [][2]string{
 		{"http\nroute a.test respond 200\n", ""},
 		{"http\nroute a.test respond 200\n" + own, ""},
-		{"http\nroute * respond 404\nroute a.test shop\n" + shopService, ""},
+		{"http\nroute * respond 404\nroute a.test shop\n" + fixture.ShopService, ""},
 		{"route a.test respond 200\n", "error: route a.test: an answer needs http"},
 		{"http\nroute a.test respond 200 \"a b\"\n", "warning: route a.test: the quotes are sent"},
 		{"http\nroute a.test respond 200 a #b\n", `warning: route: "#b" begins a comment`},
 		{"http\nroute a.test respond 403 unless client office\n", "error: route a.test takes no condition"},
 		{"http\nroute * respond 200\nhealth tcp\n" + own, "route * answers all clients"},
-		{"http\nroute a.test respond 403\nroute a.test shop\n" + shopService, "error: route a.test is set twice"},
-		{"http\nroute */admin respond 403 secret\nroute a.test shop\n" + shopService, "error: route a.test lets requests bypass route */admin respond 403: add `route a.test/admin respond 403`"},
-		{"http\nroute */admin nocase respond 403\nroute a.test shop\n" + shopService, "add `route a.test/admin nocase respond 403`"},
-		{"http\nroute */admin respond 403\nroute a.test/admin respond 404\nroute a.test shop\n" + shopService, ""},
+		{"http\nroute a.test respond 403\nroute a.test shop\n" + fixture.ShopService, "error: route a.test is set twice"},
+		{"http\nroute */admin respond 403 secret\nroute a.test shop\n" + fixture.ShopService, "error: route a.test lets requests bypass route */admin respond 403: add `route a.test/admin respond 403`"},
+		{"http\nroute */admin nocase respond 403\nroute a.test shop\n" + fixture.ShopService, "add `route a.test/admin nocase respond 403`"},
+		{"http\nroute */admin respond 403\nroute a.test/admin respond 404\nroute a.test shop\n" + fixture.ShopService, ""},
 		{"http\nroute */admin respond 403\nroute a.test redirect to https://b.test$path\n" + own, ""},
-		{"http\nroute */ping respond 200\nroute a.test shop\n" + shopService, ""},
-		{"http\nroute * shop\n" + shopService + "listen 81\nhttp\nroute */admin respond 403 secret\n", "error: route * skips route */admin of service shop, since a client takes only one: add `route */admin respond 403 (hidden)`"},
-		{"http\nroute * shop\nroute */admin respond 403\n" + shopService + "listen 81\nhttp\nroute */admin respond 403\n", ""},
+		{"http\nroute */ping respond 200\nroute a.test shop\n" + fixture.ShopService, ""},
+		{"http\nroute * shop\n" + fixture.ShopService + "listen 81\nhttp\nroute */admin respond 403 secret\n", "error: route * skips route */admin of service shop, since a client takes only one: add `route */admin respond 403 (hidden)`"},
+		{"http\nroute * shop\nroute */admin respond 403\n" + fixture.ShopService + "listen 81\nhttp\nroute */admin respond 403\n", ""},
 	} {
-		statements := read(t, "listen 8080\n"+c[0])
 		got := ""
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, "listen 8080\n"+c[0]) {
 			got += fmt.Sprintf("%s: %s\n", f.Severity, f.What)
 		}
 		if !strings.Contains(got, c[1]) || (c[1] == "") != (got == "") {
@@ -193,9 +189,8 @@ func TestCheckOfDefaultRoutes(t *testing.T) {
 		web + "http\nredirect to http://a.test$path\n":         "",
 		web + "http\nredirect https\nroute */a shop\n":         "",
 	} {
-		statements := read(t, "defaults\nroute */a shop\n"+text+shopService)
 		got := ""
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, "defaults\nroute */a shop\n"+text+fixture.ShopService) {
 			got += fmt.Sprintf("%d %s: %s\n", f.Line, f.Severity, f.What)
 		}
 		if !strings.Contains(got, want) || want == "" && got != "" {
@@ -215,9 +210,8 @@ func TestCheckOfHTTP(t *testing.T) {
 		"http\nhttp_forwarded trusted": "",
 		"http_forwarded remove":        "",
 	} {
-		statements := read(t, rest+text+"\n")
 		var got []string
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, rest+text+"\n") {
 			got = append(got, f.Severity+": "+f.What)
 		}
 		if all := strings.Join(got, "\n"); all != want {
@@ -239,9 +233,8 @@ func TestFindingsAboutPagesAndCheckHeaders(t *testing.T) {
 		"health tcp\nhealth_header A b":                     "health_header has no effect on health tcp",
 		"health tcp\nhealth_header A b\nno health_header a": "",
 	} {
-		statements := read(t, "listen 10.0.0.10:80\nserver 0 address 10.0.0.21 port 80\n"+text+"\n")
 		got := ""
-		for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+		for _, f := range examined(t, "listen 10.0.0.10:80\nserver 0 address 10.0.0.21 port 80\n"+text+"\n") {
 			got += f.What
 		}
 		if !strings.Contains(got, want) || (want == "" && got != "") {

@@ -18,7 +18,7 @@ func TestChecksCostInProportionToTheServices(t *testing.T) {
 		for i := range services {
 			fmt.Fprintf(&text, "service s%d\nlisten %d\nserver 0 address 10.0.1.1 port %[2]d\nserver 1 address 10.0.1.2 port %[2]d\n", i, 2000+i)
 		}
-		p := plan(t, read(t, text.String()))
+		p := running(t, text.String())
 		return testing.AllocsPerRun(1, func() { Checker{}.Examine(p, nil) })
 	}
 	if few, many := cost(25), cost(250); many > 15*few {
@@ -29,7 +29,7 @@ func TestChecksCostInProportionToTheServices(t *testing.T) {
 func TestUDPBackupAsksForACheck(t *testing.T) {
 	const servers = "listen 5300\nserver 0 address 10.0.1.1 port 53\nserver 1 address 10.0.1.2 port 53 backup"
 	for rest, want := range map[string]bool{"\nprotocol udp": true, "": false, " sticky\nprotocol udp": false, "\nprotocol udp\nhealth dns a.test": false} {
-		report := Checker{}.Examine(plan(t, read(t, servers+rest+"\n")), nil)
+		report := Checker{}.Examine(running(t, servers+rest+"\n"), nil)
 		if got := strings.Contains(fmt.Sprint(report), "backup without a health check"); got != want || !report.OK() {
 			t.Errorf("%q: got %v, want a warning: %t", rest, report, want)
 		}
@@ -39,8 +39,7 @@ func TestUDPBackupAsksForACheck(t *testing.T) {
 // noticeWith reports whether the file gets a warning with that text, which must stay out of the reply to apply.
 func noticeWith(t *testing.T, file, text string) bool {
 	t.Helper()
-	statements := read(t, file+"\n")
-	for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+	for _, f := range examined(t, file+"\n") {
 		if !strings.Contains(f.What, text) {
 			continue
 		}
@@ -93,7 +92,7 @@ func TestSlotsHaveOneOwner(t *testing.T) {
 		"discover b.test slots 3-5":        "slot 3 also belongs to discover a.test",
 		"server 2 address 10.0.0.1 port 1": "server 2 is within slots 0-3",
 	} {
-		c := checkRun{Plan: plan(t, read(t, "discover a.test slots 0-3\n"+text+"\n"))}
+		c := checkRun{Plan: running(t, "discover a.test slots 0-3\n"+text+"\n")}
 		c.discoveries(c.View.Service(""))
 		if !slices.ContainsFunc(c.findings, func(f config.Finding) bool {
 			return f.Severity == config.SeverityError && strings.Contains(f.What, want)

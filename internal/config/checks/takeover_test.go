@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"pen/internal/config"
+	"pen/internal/config/internal/fixture"
 )
 
 func TestAddressNeedsNoListener(t *testing.T) {
 	for _, more := range []string{"", "track 8008 http /primary\ntrack_expect one\n", "track 5432 postgres primary\ntrack_user ann\ntrack link eth1\n"} {
-		if r := checked(t, shop+more); len(r) != 0 {
+		if r := checked(t, fixture.Shop+more); len(r) != 0 {
 			t.Errorf("%q: got %v", more, r)
 		}
 	}
@@ -20,23 +21,23 @@ func TestAddressNeedsNoListener(t *testing.T) {
 
 func TestCheckFindsInTracks(t *testing.T) {
 	for conf, want := range map[string]string{
-		shop + "server 0 address 10.0.1.1 port 80\n":                 "error: no listener",
-		goodConf80 + "track 80 tcp\n":                                "3:1: error: track: only in a cluster",
-		"cluster a\ncluster_key k\npeers 10.0.0.1\ntrack 80 tcp\n":   "4:1: error: track decides which node holds the virtual addresses, and there is none",
-		shop + "track http /up\n":                                    "5:7: error: track: the port is missing before http",
-		shop + "track 80\n":                                          "error: track: a check is one of tcp,",
-		shop + "track 70000 tcp\n":                                   `5:7: error: track: "70000" is not a port`,
-		shop + "track 80 none\n":                                     "5:10: error: track: none checks nothing",
-		shop + "track 80 exec /bin/true\n":                           "error: track: exec takes no port",
-		shop + "track exec check\n":                                  `5:12: error: track: exec: "check" is not the absolute path`,
-		shop + "track exec /bin/true a\\x00\n":                       "5:22: error: track: a\\x00: an argument cannot contain a zero byte",
-		shop + "track link a b\n":                                    "error: track: link takes the name of one interface",
-		shop + "track 10.0.0.10:80 tcp\n":                            "5:1: error: track 10.0.0.10:80 tcp asks the virtual address",
-		shop + "track 80 tcp\ntrack 80 tcp\n":                        "6:1: error: track 80 tcp is given twice",
-		shop + strings.Repeat("track 80 tcp\n", config.MaxTracks+1):  "37:1: error: more than 32 track lines",
-		shop + "track_fall 3\n":                                      "5:1: error: track_fall has no effect without track",
-		shop + "track 80 tcp\ntrack_user ann\n":                      "6:1: error: track_user has no effect without a mysql",
-		shop + "track 5432 postgres primary\ntrack_all_down serve\n": "5:1: error: with track_all_down serve, clients reach a standby",
+		fixture.Shop + "server 0 address 10.0.1.1 port 80\n":                 "error: no listener",
+		goodConf80 + "track 80 tcp\n":                                        "3:1: error: track: only in a cluster",
+		"cluster a\ncluster_key k\npeers 10.0.0.1\ntrack 80 tcp\n":           "4:1: error: track decides which node holds the virtual addresses, and there is none",
+		fixture.Shop + "track http /up\n":                                    "5:7: error: track: the port is missing before http",
+		fixture.Shop + "track 80\n":                                          "error: track: a check is one of tcp,",
+		fixture.Shop + "track 70000 tcp\n":                                   `5:7: error: track: "70000" is not a port`,
+		fixture.Shop + "track 80 none\n":                                     "5:10: error: track: none checks nothing",
+		fixture.Shop + "track 80 exec /bin/true\n":                           "error: track: exec takes no port",
+		fixture.Shop + "track exec check\n":                                  `5:12: error: track: exec: "check" is not the absolute path`,
+		fixture.Shop + "track exec /bin/true a\\x00\n":                       "5:22: error: track: a\\x00: an argument cannot contain a zero byte",
+		fixture.Shop + "track link a b\n":                                    "error: track: link takes the name of one interface",
+		fixture.Shop + "track 10.0.0.10:80 tcp\n":                            "5:1: error: track 10.0.0.10:80 tcp asks the virtual address",
+		fixture.Shop + "track 80 tcp\ntrack 80 tcp\n":                        "6:1: error: track 80 tcp is given twice",
+		fixture.Shop + strings.Repeat("track 80 tcp\n", config.MaxTracks+1):  "37:1: error: more than 32 track lines",
+		fixture.Shop + "track_fall 3\n":                                      "5:1: error: track_fall has no effect without track",
+		fixture.Shop + "track 80 tcp\ntrack_user ann\n":                      "6:1: error: track_user has no effect without a mysql",
+		fixture.Shop + "track 5432 postgres primary\ntrack_all_down serve\n": "5:1: error: with track_all_down serve, clients reach a standby",
 	} {
 		var b strings.Builder
 		if err := checked(t, conf).WriteText(&b); err != nil {
@@ -83,8 +84,8 @@ func TestSurviveIsReportedWhereItCannotWork(t *testing.T) {
 		cluster + "route a.test a\nservice a\ndummy\nservice default":                    none + "on route a.test: service a needs its own survive",
 		cluster + "server 1 address 10.0.1.1 port 80\nserver 2 address 10.0.1.1 port 81": "survive: no virtual address leads to 10.0.1.1",
 	} {
-		statements := read(t, text+"\nserver 0 address 10.0.0.21 port 80\nsurvive\n")
-		got := slices.DeleteFunc(checker.Examine(plan(t, statements), statements), func(f config.Finding) bool { return !strings.HasPrefix(f.What, "survive") })
+		p, statements := load(t, text+"\nserver 0 address 10.0.0.21 port 80\nsurvive\n")
+		got := slices.DeleteFunc(checker.Examine(p, statements), func(f config.Finding) bool { return !strings.HasPrefix(f.What, "survive") })
 		switch {
 		case want == "" && len(got) == 0:
 		case len(got) != 1 || got[0].What != want || got[0].Strict != strings.HasPrefix(want, none+"with") || got[0].Line != statements[len(statements)-1].Pos.Line:
@@ -115,7 +116,7 @@ func TestCheckOfStandbysAndUsers(t *testing.T) {
 		"listen 80\nnotify_run_as root":                    "notify_run_as has no effect without notify",
 	} {
 		got := ""
-		for _, f := range checked(t, shop+"server 0 address 10.0.1.1 port 80\n"+text+"\n") {
+		for _, f := range checked(t, fixture.Shop+"server 0 address 10.0.1.1 port 80\n"+text+"\n") {
 			if strings.Contains(f.What, "serve_standby") || strings.Contains(f.What, "run_as") || strings.Contains(f.What, "not move") || f.Severity == config.SeverityError {
 				got += f.What
 			}
@@ -129,12 +130,12 @@ func TestCheckOfStandbysAndUsers(t *testing.T) {
 // TestCheckReach: who is told that no other node can try the servers.
 func TestCheckReach(t *testing.T) {
 	const what = ": no other node can try these servers as the holder does, so a holder that is cut off from them keeps the address"
-	alone := strings.Replace(shop, "10.0.0.12 10.0.0.13", "10.0.0.12:witness 10.0.0.13:witness", 1)
+	alone := strings.Replace(fixture.Shop, "10.0.0.12 10.0.0.13", "10.0.0.12:witness 10.0.0.13:witness", 1)
 	for _, c := range []struct{ conf, want string }{
-		{shop + goodConf, ""},
-		{shop + goodConf + "source 10.0.0.10\n", "pen.conf:7:1: warning: source" + what},
-		{shop + goodConf + "transparent\n", "pen.conf:7:1: warning: transparent" + what},
-		{shop + "service web\n" + goodConf + "source 10.0.0.10\n", "pen.conf:8:1: warning: service web: source" + what},
+		{fixture.Shop + goodConf, ""},
+		{fixture.Shop + goodConf + "source 10.0.0.10\n", "pen.conf:7:1: warning: source" + what},
+		{fixture.Shop + goodConf + "transparent\n", "pen.conf:7:1: warning: transparent" + what},
+		{fixture.Shop + "service web\n" + goodConf + "source 10.0.0.10\n", "pen.conf:8:1: warning: service web: source" + what},
 		{alone + goodConf + "source 10.0.0.10\n", ""},
 		{goodConf + "source 10.0.0.10\n", ""},
 	} {

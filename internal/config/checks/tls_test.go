@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pen/internal/config"
+	"pen/internal/config/internal/fixture"
 )
 
 func TestObsoleteWordsOfTLSAreTakenWithANotice(t *testing.T) {
@@ -13,17 +14,16 @@ func TestObsoleteWordsOfTLSAreTakenWithANotice(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "notices", line.Notices, []string{
+	fixture.Equal(t, "notices", line.Notices, []string{
 		"TLS 1.2 and 1.3 need no workarounds; -Z does nothing",
 		"TLS 1.2 and 1.3 are used regardless of -L; see ssl_option",
 	})
-	statements := read(t, "listen 8080\nserver 0 address 10.0.0.1 port 80\nssl_option no_sslv3\nssl_option cipher_server_preference\n"+
-		"ssl_option no_tlsv1.2\nssl_client_renegotiation_interval 3600\n")
 	var got []string
-	for _, f := range (Checker{}).Examine(plan(t, statements), statements) {
+	for _, f := range examined(t, "listen 8080\nserver 0 address 10.0.0.1 port 80\nssl_option no_sslv3\nssl_option cipher_server_preference\n"+
+		"ssl_option no_tlsv1.2\nssl_client_renegotiation_interval 3600\n") {
 		got = append(got, f.Severity+": "+f.What)
 	}
-	equal(t, "findings", got, []string{
+	fixture.Equal(t, "findings", got, []string{
 		"warning: ssl_option has no effect without ssl_certificate",
 		`warning: "ssl_option no_sslv3" does nothing: only TLS 1.2 and 1.3 are supported`,
 		`warning: "ssl_option cipher_server_preference" does nothing: the best cipher that suits both machines is taken anyway`,
@@ -42,7 +42,6 @@ func TestCheckOfTLS(t *testing.T) {
 		"ssl_certificate /c\nssl_client_certificate request": "error: ssl_client_certificate needs the clients' CAs, since the system's admit nobody: name them with ssl_ca_file, or -G\n" +
 			"error: read /c: no such file or directory",
 	} {
-		statements := read(t, rest+text+"\n")
 		check := Checker{Machine: func(p *config.Plan, _ Faults) []config.Problem {
 			s := p.View.Service("")
 			if s.TLS.Certificate == "" {
@@ -51,7 +50,7 @@ func TestCheckOfTLS(t *testing.T) {
 			return []config.Problem{{Service: s.Name, Keyword: "ssl_certificate", Err: bad}}
 		}}
 		var got []string
-		for _, f := range check.Examine(plan(t, statements), statements) {
+		for _, f := range check.Examine(load(t, rest+text+"\n")) {
 			got = append(got, f.Severity+": "+f.What)
 		}
 		if all := strings.Join(got, "\n"); all != want {
@@ -79,8 +78,7 @@ func TestClientCertificatesNeedACA(t *testing.T) {
 
 func TestAListWithoutCiphersIsAFault(t *testing.T) {
 	for list, want := range map[string]int{"ECDHE+RSA+AESGCM": 1, "ECDHE+aRSA+AESGCM": 0} {
-		statements := read(t, "listen 443\nssl_certificate /a.pem\nserver a 10.0.0.1:80\nssl_ciphers "+list+"\n")
-		equal(t, list, len(Checker{}.Examine(plan(t, statements), statements).Strict()), want)
+		fixture.Equal(t, list, len(examined(t, "listen 443\nssl_certificate /a.pem\nserver a 10.0.0.1:80\nssl_ciphers "+list+"\n").Strict()), want)
 	}
 }
 
@@ -99,8 +97,7 @@ func expectFindings(t *testing.T, cases [][2]string) {
 	t.Helper()
 	for _, c := range cases {
 		text, want := c[0], c[1]
-		statements := read(t, strings.ReplaceAll(text, "; ", "\n")+"\n")
-		got := Checker{}.Examine(plan(t, statements), statements)
+		got := examined(t, strings.ReplaceAll(text, "; ", "\n")+"\n")
 		if want == "" && len(got) > 0 {
 			t.Errorf("%s: got %v, want no finding", text, got)
 		}
@@ -222,7 +219,7 @@ func TestCAsAloneAreRefused(t *testing.T) {
 
 func TestTheBriefSettingsSayThatCAsOnlyCompleteTheChain(t *testing.T) {
 	for _, cas := range []string{"ssl_ca_file /chain", "ssl_sni_path /names"} {
-		p := planOf(t, "listen 443; ssl_certificate /c; ssl_client_certificate off; "+cas)
+		p := running(t, "listen 443; ssl_certificate /c; ssl_client_certificate off; "+cas)
 		var text strings.Builder
 		if err := config.WriteBrief(&text, p.View, p.Local, CommentOutIdle); err != nil || !strings.Contains(text.String(), "\nssl_client_certificate off\n") {
 			t.Errorf("%s: got %q, %v, want the line in it", cas, text.String(), err)
