@@ -165,10 +165,10 @@ chaos-topologies: ## connections through 500 faults in 25 networks drawn from SE
 	go run ./test/chaos -faults 500 -topologies 25 -seed $(SEED)
 
 FOR ?= 10m
-simulate: ## whole clusters in virtual time: seeds from SEED on (0: any), for as long as FOR says
-	$(SIMULATION) -count=1 -timeout 0 -v -run TestSeeds -seed $(SEED) -for $(FOR)
-
 SEEDS ?= 200
+simulate: ## whole clusters in virtual time: seeds from SEED on (0: any), for as long as FOR says, or SEEDS with FOR=0
+	$(SIMULATION) -count=1 -timeout 0 -v -run TestSeeds -seed $(SEED) -for $(FOR) -seeds $(SEEDS)
+
 soak: ## HTTP through servers that misbehave: SEEDS seeds from SEED on (0: any), about a second each
 	go test -vet=off -count=1 -timeout 0 -v ./test/soak -seed $(SEED) -seeds $(SEEDS)
 
@@ -182,7 +182,7 @@ neighbours: peers ## beside real firewalls, network managers and other programs,
 	[ -d /opt/pen-neighbours ] || { apt-get update -qq && test/neighbours/unpack /opt/pen-neighbours; }
 	go test -vet=off -count=1 -timeout 1h -v -parallel 4 ./test/neighbours -unpacked /opt/pen-neighbours
 
-.PHONY: properties e2e guest release
+.PHONY: properties e2e guest nightly release
 properties: ## the property tests, with twenty times as many new cases as usual
 	dirs=$(call dirs_with,pgregory.net/rapid) && \
 	tests=$$(go run ./test/tools/runner using rapid $$dirs) && RAPID_CHECKS=2000 go test -vet=off -count=1 -timeout 1h -v -run "$$tests" $$dirs
@@ -197,7 +197,10 @@ guest: peers $(if $(DEB),,packages) ## the deb, or the file DEB, on a Debian mac
 	deb=$$(realpath -e $(or $(DEB),bin/packages/pen_*_amd64.deb)) && \
 	go test -vet=off -count=1 -timeout 1h -v -exec 'unshare --net' ./test/guest -image '$(abspath $(GUEST))' -deb "$$deb"
 
-release: ## every test, then the files of a release, in bin/release; only STAGES, or all but SKIP (root)
+nightly: ## the generated tests with new seeds, or from SEED; only STAGES (root)
+	.ci/nightly $(STAGES)
+
+release: ## the tests with fixed seeds, then the files of a release; RELEASING.md has its variables (root)
 	.ci/release $(STAGES)
 
 clean: ## removes bin

@@ -51,10 +51,13 @@ func printChanged(out io.Writer, base string) error {
 	return nil
 }
 
-func git(args ...string) (string, error) {
-	out, err := exec.Command("git", args...).Output()
+func git(args ...string) (string, error) { return output(exec.Command("git", args...)) }
+
+// output runs a subcommand of git or go. Its error has what that printed.
+func output(cmd *exec.Cmd) (string, error) {
+	out, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("git %s: %s", args[0], strings.TrimSpace(string(exit.Stderr)))
+		err = fmt.Errorf("%s %s: %s", cmd.Args[0], cmd.Args[1], strings.TrimSpace(string(exit.Stderr)))
 	}
 	return string(out), err
 }

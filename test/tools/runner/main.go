@@ -2,11 +2,14 @@
 //
 //	runner using NAME DIR...   prints a pattern for -run or -skip: the tests that use NAME
 //	runner changed COMMIT      prints each package whose tests have changed since, and their pattern
+//	runner sources PACKAGE...  lists the files from which the packages are built
+//	runner inputs NAME DIR...  lists the files on which the tests that use NAME depend
 //	runner pause COMMAND...    runs a command, and pauses its processes for 250 ms at random
 //	runner print [FILE]        turns go test -json into plain output, and appends the events to FILE
 //	runner slowest FILE...     lists the twenty slowest tests in files of events
 //
-// NAME is an imported package, such as racedetector, or a name in one, such as rig.Long.
+// NAME is an imported package, such as racedetector, or a name in one, such as rig.Long. Every
+// test uses testing.
 package main
 
 import (
@@ -34,6 +37,10 @@ func run(args []string) error {
 		return err
 	case len(args) == 2 && args[0] == "changed":
 		return printChanged(os.Stdout, args[1])
+	case len(args) > 1 && args[0] == "sources":
+		return printSources(os.Stdout, args[1:])
+	case len(args) > 2 && args[0] == "inputs":
+		return printInputs(os.Stdout, args[1], args[2:])
 	case len(args) > 1 && args[0] == "pause":
 		return runWithPauses(args[1:])
 	case len(args) == 1 && args[0] == "print":
@@ -47,7 +54,7 @@ func run(args []string) error {
 	case len(args) > 1 && args[0] == "slowest":
 		return printSlowest(os.Stdout, 20, args[1:])
 	}
-	return errors.New("usage: runner (using NAME DIR... | changed COMMIT | pause COMMAND... | print [FILE] | slowest FILE...)")
+	return errors.New("usage: runner (using NAME DIR... | changed COMMIT | sources PACKAGE... | inputs NAME DIR... | pause COMMAND... | print [FILE] | slowest FILE...)")
 }
 
 func pattern(tests []string) string { return "^(" + strings.Join(tests, "|") + ")$" }

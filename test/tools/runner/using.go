@@ -27,7 +27,7 @@ func testsUsing(name string, dirs []string) ([]string, error) {
 }
 
 // usersByName has, for each name, the top-level declarations that mention it. The name of a method
-// begins with a dot.
+// begins with a dot, and a path in a string literal with pathPrefix.
 type usersByName map[string][]string
 
 func readUsers(dir string) (usersByName, error) {
@@ -51,19 +51,25 @@ func readUsers(dir string) (usersByName, error) {
 
 // tests returns the tests that are among the names, or lead to one of them.
 func (u usersByName) tests(names ...string) (tests []string) {
-	reached := slices.Clone(names)
-	for i := 0; i < len(reached); i++ {
-		name := reached[i]
-		for _, user := range u[name] {
-			if !slices.Contains(reached, user) {
-				reached = append(reached, user)
-			}
-		}
+	for _, name := range u.reach(names...) {
 		if strings.HasPrefix(name, "Test") && name != "TestMain" || strings.HasPrefix(name, "Fuzz") {
 			tests = append(tests, name)
 		}
 	}
 	return tests
+}
+
+// reach returns the names, and the declarations that lead to one of them.
+func (u usersByName) reach(names ...string) []string {
+	reached := slices.Clone(names)
+	for i := 0; i < len(reached); i++ {
+		for _, user := range u[reached[i]] {
+			if !slices.Contains(reached, user) {
+				reached = append(reached, user)
+			}
+		}
+	}
+	return reached
 }
 
 // eachDeclaration visits the functions, methods, variables and constants of a file.
@@ -90,6 +96,9 @@ func eachDeclaration(file *ast.File, visit func(name string, code ast.Node)) {
 func (u usersByName) add(user string, code ast.Node) {
 	mention := func(name string) { u[name] = append(u[name], user) }
 	ast.Inspect(code, func(node ast.Node) bool {
+		if p, ok := pathIn(node); ok {
+			mention(pathPrefix + p)
+		}
 		switch n := node.(type) {
 		case *ast.Ident:
 			mention(n.Name)
