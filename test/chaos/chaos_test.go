@@ -99,6 +99,9 @@ func TestFewTopologies(t *testing.T) {
 		})
 	}
 	running.Wait()
+	if err := counted.Undecided(); err != nil {
+		t.Error(err)
+	}
 	got := counted.Markdown()
 	if t.Log(got); !regexp.MustCompile(`[1-9]\d* in planned moves, [1-9]|[1-9]\d* void`).MatchString(got) {
 		t.Error("no connection had to outlast a move and a failure")

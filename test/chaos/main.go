@@ -25,6 +25,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"pen/test/lib/stall"
 )
 
 func main() {
@@ -128,7 +130,7 @@ func (o options) run(ctx context.Context, out io.Writer) (err error) {
 	if n := len(t.violations); n > 0 {
 		err = errors.Join(err, fmt.Errorf("%d violations; seed %d", n, o.seed))
 	}
-	return errors.Join(err, ctx.Err())
+	return errors.Join(err, stall.CheckShare(t.voidRounds, t.rounds), ctx.Err())
 }
 
 // part leaves out what is not asked for.

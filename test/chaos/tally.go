@@ -12,7 +12,7 @@ import (
 type tally struct {
 	mu                   sync.Mutex // guards the rest
 	faults               int
-	rounds               int
+	rounds, voidRounds   int
 	clusters             [pair + 1]int // rounds
 	overlapped           int           // rounds with more than one fault
 	kinds                map[string]*kindTally
@@ -59,6 +59,9 @@ func (t *tally) round(r round, v verdict, from, healed, to time.Time) {
 	t.healing = append(t.healing, to.Sub(healed))
 	t.worst = append(t.worst, v.worst.length())
 	t.void += v.void
+	if v.void > 0 {
+		t.voidRounds++
+	}
 	t.packets += v.packets
 	t.voidPackets += v.voidPackets
 	t.duties += v.duties

@@ -63,5 +63,5 @@ func (o options) runTopologies(ctx context.Context, say func(string, ...any)) (e
 	if o.markdown != "" && ctx.Err() == nil {
 		err = errors.Join(err, writeReport(o.markdown, markTopologies, text))
 	}
-	return errors.Join(err, ctx.Err())
+	return errors.Join(err, tally.Undecided(), ctx.Err())
 }

@@ -8,12 +8,12 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
 
 	"pen/test/lib/rig"
+	"pen/test/lib/stall"
 	"pen/test/lib/tier"
 )
 
@@ -33,12 +33,9 @@ var fixedSeeds = []uint64{
 	10, 35, 88, 917, 5024, 5187, 5153,
 }
 
-const (
-	// stall is a delay of one round after which pen's own timeouts may rightly have expired. The
-	// shortest is that of two health checks.
-	stall    = 2 * time.Second
-	attempts = 3
-)
+// longStall is a delay of one round after which pen's own timeouts may rightly have expired. The
+// shortest is that of two health checks.
+const longStall = 2 * time.Second
 
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 
@@ -53,46 +50,35 @@ func TestParity(t *testing.T) {
 	r, all := &run{bin: rig.ChosenBin(t, *otherPen), total: tally{}}, rig.Seeds(fixedSeeds, *firstSeed, *newSeeds)
 	// Not t.Parallel, whose limit suits tests that compute.
 	var wg sync.WaitGroup
+	var replays stall.Replays
 	slots := make(chan struct{}, max(*width, 1))
 	for _, seed := range all {
 		slots <- struct{}{}
-		wg.Go(func() { r.playSeed(t, seed); <-slots })
+		wg.Go(func() {
+			replays.Play(t, seed, func(t *testing.T) bool { return r.attempt(t, seed) })
+			<-slots
+		})
 		if len(all) > cap(slots) {
 			time.Sleep(rounds * roundTime / time.Duration(cap(slots))) // so that their bursts do not coincide
 		}
 	}
 	wg.Wait()
-	t.Logf("%d seeds from %d; failed: %v; played again after a stall: %v\n%s", len(all), all[0], r.failed, r.replayed, r.total)
+	t.Logf("%d seeds from %d; %v\n%s", len(all), all[0], &replays, r.total)
 }
 
 // run collects the results of all seeds.
 type run struct {
 	bin string
 
-	mu               sync.Mutex // guards the rest
-	total            tally
-	failed, replayed []uint64
+	mu    sync.Mutex // guards total
+	total tally
 }
 
-func (r *run) playSeed(t *testing.T, seed uint64) {
-	for attempt, again := 1, true; again; attempt++ {
-		again = false
-		passed := t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { again = r.attempt(t, seed, attempt == attempts) })
-		r.mu.Lock()
-		if !passed {
-			r.failed = append(r.failed, seed)
-		} else if again {
-			r.replayed = append(r.replayed, seed)
-		}
-		r.mu.Unlock()
-	}
-}
-
-// attempt plays a seed, and reports whether a stall of the machine has spoilt the result.
-func (r *run) attempt(t *testing.T, seed uint64, final bool) (again bool) {
+// attempt plays a seed, and reports whether a stall of the machine has made its failure void.
+func (r *run) attempt(t *testing.T, seed uint64) (void bool) {
 	p := newPlan(seed)
 	defer func() {
-		if t.Failed() || again || *firstSeed != 0 && *newSeeds <= 1 {
+		if t.Failed() || void || *firstSeed != 0 && *newSeeds <= 1 {
 			t.Logf("repeat with: go test ./test/parity -count 1 -seed %d%s\n%s", seed, when(*otherPen != "", " -pen "+*otherPen), p)
 		}
 	}()
@@ -115,7 +101,7 @@ func (r *run) attempt(t *testing.T, seed uint64, final bool) (again bool) {
 	delay := w.delayNear(failures[0].round)
 	t.Logf("\n%s%slongest delay of a round near the first failure: %v\npen's log; round 0 began at %s:\n%s",
 		summary(failures), counts, delay.Round(time.Millisecond), began.UTC().Format(time.TimeOnly), w.pen().process.Log())
-	if delay < stall || final {
+	if delay < longStall {
 		t.Fail()
 	}
 	return !t.Failed()

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"pen/test/lib/stall"
 )
 
 // Tally sums up runs. The zero value is ready, and safe for concurrent use.
@@ -17,6 +19,7 @@ type Tally struct {
 	topologies, faults int
 	kinds              map[fault]int
 	violations, void   int
+	voidTopologies     int
 	survived, moves    int
 	outcomes           [2][3]int         // with and without the features
 	excused            map[string][2]int // by rule and exception
@@ -59,7 +62,17 @@ func (t *Tally) add(with, without *run) (wrong, void []string) {
 	}
 	t.violations += len(wrong)
 	t.void += len(void)
+	if len(void) > 0 {
+		t.voidTopologies++
+	}
 	return wrong, void
+}
+
+// Undecided returns an error if too many topologies had void violations.
+func (t *Tally) Undecided() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return stall.CheckShare(t.voidTopologies, t.topologies)
 }
 
 // count adds a connection, and returns the rules that it has broken without an exception.

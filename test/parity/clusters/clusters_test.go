@@ -4,16 +4,15 @@ package clusters
 
 import (
 	"flag"
-	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
 	"golang.org/x/sync/errgroup"
 
 	"pen/test/lib/rig"
+	"pen/test/lib/stall"
 	"pen/test/lib/tier"
 )
 
@@ -53,28 +52,39 @@ func TestClusters(t *testing.T) {
 	needLab(t)
 	bin, all, total := rig.ChosenBin(t, *otherPen), rig.Seeds(fixedSeeds, *firstSeed, *newSeeds), tally{}
 	var judging sync.Mutex // guards total
+	attempt := func(t *testing.T, seed uint64) (void bool) {
+		p := newPlan(seed)
+		t.Logf("repeat with: go test ./test/parity/clusters -count 1 -seed %d -pen %q\n%s", seed, *otherPen, p)
+		records := playAll(t, entry{p, &pens{bin: bin}}, entry{p, defaultPeers})
+		judging.Lock()
+		defer judging.Unlock()
+		pen, peer := records[0], records[1]
+		t.Logf("the peers %s\npen %s", peer, pen)
+		failures := slices.Concat(pen.judgeStart(), peer.judgeStart(), judge(p, pen, peer, total), judgeEnds(p, pen, peer, total))
+		for _, f := range failures {
+			t.Log(f)
+		}
+		if allVoid(failures) {
+			t.Log(pen.log)
+			return true
+		}
+		if len(failures) > 0 {
+			t.Errorf("the seed has failed:\n%s", pen.log)
+		}
+		return false
+	}
+	var replays stall.Replays
 	// Not t.Parallel, whose limit suits tests that compute.
 	var playing errgroup.Group
 	playing.SetLimit(max(*width, 1))
 	for _, seed := range all {
 		playing.Go(func() error {
-			t.Run(fmt.Sprint(seed), func(t *testing.T) {
-				p := newPlan(seed)
-				t.Logf("go test ./test/parity/clusters -count 1 -seed %d -pen %q\n%s", seed, *otherPen, p)
-				records := playAll(t, entry{p, &pens{bin: bin}}, entry{p, defaultPeers})
-				judging.Lock()
-				defer judging.Unlock()
-				pen, peer := records[0], records[1]
-				t.Logf("the peers %s\npen %s", peer, pen)
-				if failures := append(judge(p, pen, peer, total), judgeEnds(p, pen, peer, total)...); len(failures) > 0 {
-					t.Errorf("pen has failed:\n%s\n%s", strings.Join(failures, "\n"), pen.log)
-				}
-			})
+			replays.Play(t, seed, func(t *testing.T) bool { return attempt(t, seed) })
 			return nil
 		})
 	}
 	playing.Wait()
-	t.Logf("%d seeds from %d:\n%s", len(all), all[0], total)
+	t.Logf("%d seeds from %d; %v\n%s", len(all), all[0], &replays, total)
 }
 
 // entry is a contender with its plan.
@@ -89,16 +99,7 @@ func playAll(t *testing.T, entries ...entry) []*record {
 	var wg sync.WaitGroup
 	for i, e := range entries {
 		wg.Go(func() {
-			t.Run("site", func(t *testing.T) {
-				r := play(t, e.plan, e.contender)
-				// Peers that do not work would excuse every loss.
-				for _, u := range r.users {
-					if c := u.connections[0]; c.from < firstFault/2 && c.server == "" {
-						t.Fatalf("a client was not served before the first fault: %v\n%s\n%s", c.err, r, r.log)
-					}
-				}
-				records[i] = r
-			})
+			t.Run("site", func(t *testing.T) { records[i] = play(t, e.plan, e.contender) })
 		})
 	}
 	wg.Wait()

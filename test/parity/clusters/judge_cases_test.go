@@ -78,3 +78,45 @@ func TestEndsAreJudged(t *testing.T) {
 		}
 	}
 }
+
+// TestOnlyWhatAStallExplainsIsVoid: a server loses power at 2.5 s, its clients must be freed by 40.5 s,
+// and no data may follow `close` after 6 s.
+func TestOnlyWhatAStallExplainsIsVoid(t *testing.T) {
+	const s = time.Second
+	dead, sound := serverName(0), serverName(1)
+	reset := func() *record { // of a connection to the other server
+		return &record{users: []*user{{connections: []connection{{span: span{5 * s, 9 * s}, opened: 5 * s, server: sound, err: io.EOF}}}}}
+	}
+	waited := func() *record {
+		return &record{users: []*user{{connections: []connection{{server: dead, waits: []waiting{{span: span{3 * s, 42 * s}, server: dead}}}}}}}
+	}
+	wrote := func(arrivals ...arrival) *record {
+		return &record{users: []*user{{connections: []connection{{server: dead}}}}, arrivals: arrivals, reports: []report{{at: 5 * s, port: tcpPort, server: dead}}}
+	}
+	unserved := &record{users: []*user{{connections: []connection{{span: span{0, s}, err: io.EOF}}}}}
+	for name, c := range map[string]struct {
+		record *record
+		stall  span
+		void   bool
+	}{
+		"a reset after a stall":          {reset(), span{7 * s, 8 * s}, true},
+		"a stall just before it opened":  {reset(), span{4 * s, 4*s + s/2}, true},
+		"a stall long before":            {reset(), span{2 * s, 3 * s}, false},
+		"a stall after the reset":        {reset(), span{10 * s, 20 * s}, false},
+		"a wait, longer by the stall":    {waited(), span{20 * s, 22 * s}, true},
+		"a wait, longer than that":       {waited(), span{20 * s, 21 * s}, false},
+		"data, later by the stall":       {wrote(arrival{7 * s, dead, 0, 1}), span{5 * s, 7 * s}, true},
+		"more data after it":             {wrote(arrival{7 * s, dead, 0, 1}, arrival{9 * s, dead, 0, 2}), span{5 * s, 7 * s}, false},
+		"an old write":                   {wrote(arrival{s, sound, 0, 3}, arrival{2 * s, dead, 0, 2}), span{0, 9 * s}, false},
+		"an old write beside late data":  {wrote(arrival{s, sound, 0, 3}, arrival{7 * s, dead, 0, 2}), span{5 * s, 7 * s}, false},
+		"a stall before the first fault": {unserved, span{0, s}, true},
+	} {
+		p := &plan{source: recipe, groups: []group{{port: tcpPort, scripts: []script{make(script, 2)}}}}
+		r := c.record
+		r.faults, r.stalls = []fault{lasting(oneServer, off, 46)}, []span{c.stall}
+		failures := slices.Concat(r.judgeStart(), judge(p, r, &record{}, tally{}), judgeEnds(p, r, &record{}, tally{}))
+		if len(failures) == 0 || allVoid(failures) != c.void {
+			t.Errorf("%s: got %q, want failures that are void: %t", name, failures, c.void)
+		}
+	}
+}

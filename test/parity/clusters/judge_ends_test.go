@@ -38,17 +38,18 @@ type verdict struct {
 	kind    kind
 	outcome outcome
 	detail  string
+	void    bool // it has missed its deadline by no more than the machine stalled
 }
 
 // judgeEnds adds all verdicts to counts, and describes those that fail pen.
-func judgeEnds(p *plan, pen, peer *record, counts tally) (failures []string) {
+func judgeEnds(p *plan, pen, peer *record, counts tally) (failures []failure) {
 	for _, v := range peer.verdicts(p) {
 		counts.of(v.kind, v.outcome).peers++
 	}
 	for _, v := range pen.verdicts(p) {
 		counts.of(v.kind, v.outcome).pen++
 		if v.outcome == hung || v.outcome == overtaken || v.outcome == untrue {
-			failures = append(failures, fmt.Sprintf("%s %s: %s", v.kind, v.outcome, v.detail))
+			failures = append(failures, failure{fmt.Sprintf("%s %s: %s", v.kind, v.outcome, v.detail), v.void})
 		}
 	}
 	return failures
@@ -79,7 +80,8 @@ func (r *record) judgeWaits(p *plan) (all []verdict) {
 				for _, f := range r.faults {
 					if g := p.groups[u.group]; f.silences() && w.overlaps(f.span) && (w.server == f.server || w.server == "") {
 						detail := fmt.Sprintf("%s, port %d, server %q, from %.2f to %.2f: %v", g.name, g.port, w.server, w.from.Seconds(), w.to.Seconds(), c.err)
-						all = append(all, verdict{stranded, r.judgeWait(p, f, c.span, w), detail})
+						void := r.lateByStalls(span{min(f.from, w.from), min(w.to, f.to)}, r.deadline(p, f, w))
+						all = append(all, verdict{stranded, r.judgeWait(p, f, c.span, w), detail, void})
 					}
 				}
 			}
@@ -88,8 +90,13 @@ func (r *record) judgeWaits(p *plan) (all []verdict) {
 	return all
 }
 
+// deadline returns when a wait in a server's outage must have ended.
+func (r *record) deadline(p *plan, f fault, w waiting) time.Duration {
+	return max(f.from+r.freedAfter(p), max(w.from, w.due)+noticing)
+}
+
 func (r *record) judgeWait(p *plan, f fault, life span, w waiting) outcome {
-	bound := max(f.from+r.freedAfter(p), max(w.from, w.due)+noticing)
+	bound := r.deadline(p, f, w)
 	replaced := func(absence span) bool { return r.tookOver(absence, life) }
 	switch {
 	case w.to <= min(bound, f.to):
@@ -120,17 +127,21 @@ func (r *record) judgeOrder(p *plan) (all []verdict) {
 func (r *record) judgeReports(p *plan) (all []verdict) {
 	const lastBytes = time.Second // the 0.3 seconds of `close`, and the server's time to read them
 	for _, c := range r.reports {
-		late := slices.IndexFunc(r.arrivals, func(a arrival) bool {
-			return a.server == c.server && p.groups[r.users[a.user].group].port == c.port && a.at > c.at+lastBytes
-		})
+		var last arrival
+		for _, a := range r.arrivals {
+			if a.server == c.server && p.groups[r.users[a.user].group].port == c.port {
+				last = a
+			}
+		}
 		v := verdict{kind: command, outcome: final}
 		switch {
 		case c.failed:
 			v.outcome = refused
 		case strings.Contains(c.reply, "warning: "), strings.Contains(c.reply, "no answer from"):
 			v.outcome = warned
-		case late >= 0:
-			v.outcome, v.detail = untrue, fmt.Sprintf("%s at %.2f, and then %s", c.command, c.at.Seconds(), r.describe(p, r.arrivals[late]))
+		case last.at > c.at+lastBytes:
+			v.outcome, v.detail = untrue, fmt.Sprintf("%s at %.2f, and then %s", c.command, c.at.Seconds(), r.describe(p, last))
+			v.void = r.lateByStalls(span{c.at, last.at}, c.at+lastBytes)
 		}
 		all = append(all, v)
 	}

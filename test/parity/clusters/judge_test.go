@@ -76,8 +76,20 @@ func (u *user) session() stake {
 	return s
 }
 
+// judgeStart requires of every contender that it works before the faults. Peers that do not would
+// excuse every loss.
+func (r *record) judgeStart() []failure {
+	for _, u := range r.users {
+		if c := u.connections[0]; c.from < firstFault/2 && c.server == "" {
+			text := fmt.Sprintf("a client was not served before the first fault: %v\n%s\n%s", c.err, r, r.log)
+			return []failure{{text, r.disturbed(c.span)}}
+		}
+	}
+	return nil
+}
+
 // judge adds the outcome of every stake to counts, and describes those that pen alone has lost.
-func judge(p *plan, pen, peer *record, counts tally) (failures []string) {
+func judge(p *plan, pen, peer *record, counts tally) (failures []failure) {
 	peersLost := map[class]bool{}
 	for _, s := range peer.stakes(p) {
 		o := kept
@@ -95,8 +107,9 @@ func judge(p *plan, pen, peer *record, counts tally) (failures []string) {
 		}
 		counts.of(s.kind, o).pen++
 		if g := p.groups[s.group]; o == lost {
-			failures = append(failures, fmt.Sprintf("lost %s (%s, port %d, server %q) from %.2f, asked at %.2f, ended at %.2f: %v",
-				s.kind, g.name, g.port, s.server, s.life.from.Seconds(), s.request.from.Seconds(), s.life.to.Seconds(), s.loss))
+			text := fmt.Sprintf("lost %s (%s, port %d, server %q) from %.2f, asked at %.2f, ended at %.2f: %v",
+				s.kind, g.name, g.port, s.server, s.life.from.Seconds(), s.request.from.Seconds(), s.life.to.Seconds(), s.loss)
+			failures = append(failures, failure{text, pen.disturbed(s.life)})
 		}
 	}
 	return failures
@@ -124,10 +137,12 @@ func (r *record) explain(p *plan, s stake) outcome {
 	return lost
 }
 
+// election is how long one may last after the absence that has begun it.
+const election = time.Second
+
 // tookOver reports whether a connection was on a holder that was replaced because of an absence.
 // Only the first move counts: the old holder's return is no reason for another.
 func (r *record) tookOver(absence, life span) bool {
-	const election = time.Second // one that has begun may end after the absence
 	i := slices.IndexFunc(r.moves, func(m move) bool { return m.at > absence.from })
 	return i >= 0 && r.moves[i].at < absence.to+election && life.overlaps(span{absence.from, r.moves[i].at})
 }

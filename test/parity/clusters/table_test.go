@@ -61,6 +61,9 @@ func measureRow(t *testing.T, f fault) string {
 			entry{two, defaultPeers}, entry{two, tunedPeers})
 		for i, r := range records {
 			t.Logf("%v, column %d: %v", f, i+1, r)
+			if failures := r.judgeStart(); len(failures) > 0 {
+				t.Fatal(failures)
+			}
 			cells[i].add(r)
 		}
 	}
