@@ -26,13 +26,14 @@ type result struct {
 	reloadsThen int  // that were begun when the call ended
 
 	response *http.Response // nil: none
-	body     []byte
-	garbage  string // what came instead of a response
+	body     []byte         // decoded
+	garbage  string         // what came instead of a response
 	err      error
 
-	gaveUp    bool // the client left a silent server
-	abandoned bool // it was pipelined behind the connection's last response
-	hung      bool
+	damagedGzip bool // corrupt, or incomplete in a complete body
+	gaveUp      bool // the client left a silent server
+	abandoned   bool // it was pipelined behind the connection's last response
+	hung        bool
 }
 
 // client sends its calls of one round after another. It keeps its connection between the rounds,
@@ -179,6 +180,9 @@ func (cl *client) appendRequest(out []byte, c *call) []byte {
 	}
 	out = fmt.Appendf(out, "%s %s HTTP/%s\r\nHost: soak\r\nCookie: %s\r\n", c.method, c.path(), version, cl.cookieField(c))
 	out = fmt.Appendf(out, "X-Forwarded-For: %s\r\nX-Service: %d\r\n", c.visitor(), c.service)
+	for name, values := range c.requestFields() {
+		out = fmt.Appendf(out, "%s: %s\r\n", name, values[0])
+	}
 	if c.asksToClose {
 		out = append(out, "Connection: close\r\n"...)
 	}
@@ -227,8 +231,7 @@ func (cl *client) readResponse(c *call) {
 	}
 	response, err := http.ReadResponse(cl.in, &http.Request{Method: c.method})
 	if c.response, c.err = response, err; err == nil {
-		defer response.Body.Close()
-		c.body, c.err = io.ReadAll(response.Body)
+		c.receiveBody()
 	}
 }
 
@@ -259,6 +262,7 @@ func (cl *client) sendStream(ctx context.Context, c *call) {
 		body = io.MultiReader(body) // of unknown length
 	}
 	r, _ := http.NewRequestWithContext(ctx, c.method, "http://soak"+c.path(), body)
+	r.Header = c.requestFields()
 	r.Header.Set("X-Forwarded-For", c.visitor())
 	r.Header.Set("X-Service", fmt.Sprint(c.service))
 	r.Header.Set("Cookie", cl.cookieField(c))
@@ -267,7 +271,6 @@ func (cl *client) sendStream(ctx context.Context, c *call) {
 	}
 	response, err := cl.streams.RoundTrip(r)
 	if c.response, c.err = response, err; err == nil {
-		defer response.Body.Close()
-		c.body, c.err = io.ReadAll(response.Body)
+		c.receiveBody()
 	}
 }

@@ -18,6 +18,7 @@ type outcome string
 const (
 	whole          outcome = "whole response"
 	wholeRepeated  outcome = "whole response, after a repetition"
+	wholeGzip      outcome = "whole response, compressed"
 	undetectable   outcome = "late surplus bytes that form a valid response"
 	failedByFault  outcome = "failed visibly: its server's fault"
 	cutUnframed    outcome = "cut by a restart, and the server sent no framing"
@@ -31,6 +32,7 @@ const (
 	behindLast     outcome = "failed visibly: pipelined behind the last response"
 	wrongForeign   outcome = "WRONG: bytes of another exchange"
 	wrongBody      outcome = "WRONG: a body was changed, or cut and taken as whole"
+	wrongCoding    outcome = "WRONG: compressed or not, against the manual"
 	wrongTwice     outcome = "WRONG: a POST ran twice"
 	wrongFirstLost outcome = "WRONG: the first request of a connection was lost"
 	wrongLost      outcome = "WRONG: failed without a reason"
@@ -70,7 +72,7 @@ func (w *world) judge(c *call) outcome {
 		return wrongNotSent
 	case c.method == "POST" && len(c.runs) > 1:
 		return wrongTwice
-	case c.wrongBody:
+	case c.wrongBody, c.damagedGzip:
 		return wrongBody
 	case c.response != nil && c.response.Header.Get("X-Surplus") == string(lateAnswer):
 		return undetectable
@@ -93,6 +95,8 @@ func (w *world) judgeResponse(c *call) outcome {
 		return cutUnframed
 	case cut, c.response.StatusCode != c.wantedStatus():
 		return wrongBody
+	case c.gotGzip() != w.wantsGzip(c):
+		return wrongCoding
 	case l.server/serversPerService != c.service:
 		return wrongService
 	case (c.answeredBy().client == c.visitor()) != w.cdn, l.proxy && !strings.Contains(l.header, " "+c.answeredBy().client+" "):
@@ -103,6 +107,8 @@ func (w *world) judgeResponse(c *call) outcome {
 		return wrongKeepAlive
 	case len(c.runs) > 1 || len(c.after) > 0:
 		return wholeRepeated
+	case c.gotGzip():
+		return wholeGzip
 	}
 	return whole
 }

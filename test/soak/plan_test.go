@@ -72,7 +72,8 @@ type plan struct {
 	roundRobin, oneLoop, queue bool
 	weighted, backup           bool
 	cdn                        bool // client_from and request_rate
-	bulk                       int  // transfers beside the calls of each round
+	compress                   bool
+	bulk                       int // transfers beside the calls of each round
 	max, hard                  int
 	responseTimeout            time.Duration
 	dialings                   []dialing // at the start, and after each reload
@@ -95,6 +96,7 @@ type call struct {
 	asksToClose       bool
 	resets            bool // the server's close is a reset
 	delay             time.Duration
+	coding
 
 	arrived chan struct{} // closed at the first run
 	result
@@ -119,6 +121,7 @@ func newPlan(seed uint64) *plan {
 	p.weighted, p.backup = seed%8 == 3, seed%7 == 6
 	p.diverts = p.routes && (p.weighted || p.backup)
 	p.cdn = seed%4 == 3
+	p.compress = seed%5 == 3 || p.backup
 	if seed%3 == 0 {
 		p.bulk = bulkPerRound
 	}
@@ -178,7 +181,7 @@ func (p *plan) newCall(r *rand.Rand, client, round int) *call {
 		id: len(p.calls), client: client, round: round, protocol: p.clients[client], fault: noFault,
 		method: pick(r, "GET", "GET", "GET", "POST", "POST", "PUT", "HEAD"), service: r.IntN(p.services()),
 		down: size(), chunked: r.IntN(3) == 0, resets: r.IntN(2) == 0, arrived: make(chan struct{}),
-		delay: pick(r, 0, 0, time.Millisecond, 3*time.Millisecond),
+		delay: pick(r, 0, 0, time.Millisecond, 3*time.Millisecond), coding: codingOf(len(p.calls)),
 	}
 	if len(p.faults) > 0 && r.IntN(5) == 0 {
 		c.fault = pick(r, p.faults...)
@@ -237,6 +240,7 @@ func (p *plan) config(b rig.Block, d dialing) string {
 		line(true, "listen %s\nhttp", b.Listen())
 		line(p.cdn, "acl cdn permit 127.0.0.0/8\nclient_from X-Forwarded-For cdn\nrequest_rate %d/86400", rounds*callsPerRound*len(p.clients))
 		line(p.seed%2 == 0, "path /closed deny\npath / request_rate %d/86400 count", callsPerRound)
+		line(p.compress && p.seed%2 == 0, "compress")
 		line(p.tls, "ssl_certificate site.pem")
 		line(p.diverts, "divert header X-Service 1 s1")
 	}
@@ -252,6 +256,7 @@ func (p *plan) config(b rig.Block, d dialing) string {
 			entry()
 		}
 		line(p.reuse, "http_reuse")
+		line(p.compress && p.seed%2 == 1, "compress")
 		line(p.cookie && !hashes, "cookie s%d", service)
 		line(p.roundRobin, "roundrobin")
 		line(hashes, "balance hash path")

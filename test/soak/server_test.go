@@ -160,7 +160,7 @@ func (s *server) answer(c *call, run int) (int, http.Header) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.runs[run].answering = time.Now()
-	return c.wantedStatus(), http.Header{"X-Call": {strconv.Itoa(c.id)}, "X-Run": {strconv.Itoa(run)}}
+	return c.wantedStatus(), http.Header{"X-Call": {strconv.Itoa(c.id)}, "X-Run": {strconv.Itoa(run)}, "Content-Type": {c.contentType()}}
 }
 
 func (c *call) wantedStatus() int {
@@ -333,6 +333,7 @@ func (s *server) serveGRPC(l *link, in *bufio.Reader) {
 		}
 		status, fields := s.answer(c, run)
 		maps.Copy(w.Header(), fields)
+		w.Header().Set("Content-Type", "application/grpc+json") // not a text type, despite its suffix
 		w.WriteHeader(status)
 		if body := c.responseBody(); c.fault == short {
 			w.Write(body[:len(body)/2])
