@@ -14,6 +14,7 @@ import (
 type file struct {
 	*rand.Rand
 	rare     *rand.Rand // see rareRules
+	coding   *rand.Rand // see compression
 	lines    []line
 	binds    []bind
 	backends []*backend
@@ -86,7 +87,7 @@ func (f *file) inAnyOrder(steps []func()) {
 }
 
 func newFile(seed uint64) *file {
-	f := &file{Rand: rand.New(rand.NewPCG(seed, 0)), rare: rand.New(rand.NewPCG(seed, 1))}
+	f := &file{Rand: rand.New(rand.NewPCG(seed, 0)), rare: rand.New(rand.NewPCG(seed, 1)), coding: rand.New(rand.NewPCG(seed, 2))}
 	f.mode = pick(f, "http", "http", "http", "tcp")
 	f.backendMode = pick(f, f.mode, f.mode, f.mode, "http")
 	for i := range 1 + f.IntN(3) {
@@ -103,6 +104,7 @@ func newFile(seed uint64) *file {
 	f.add(always, choice, "default-server inter %v fall %d rise 1", checkInterval, pick(f, 1, 1, 1, 2))
 	f.add(always, choice, "%s", f.sometimes(8, "balance source", "balance first", "option allbackups"))
 	f.add(always, forwarding, "%s", f.sometimes(6, "option forwardfor"))
+	f.compression()
 
 	for _, b := range f.frontend() {
 		f.section = b
@@ -115,6 +117,7 @@ func newFile(seed uint64) *file {
 		}
 		f.inAnyOrder(steps)
 		f.rareRules()
+		f.compression()
 	}
 	return f
 }
@@ -159,6 +162,7 @@ func (f *file) frontend() []*backend {
 		f.add(func(r request) bool { return r.path == "/ping" }, everything, "monitor-uri /ping")
 	}
 	f.rareRules()
+	f.compression()
 	f.inAnyOrder(steps)
 	if f.mode == "tcp" && len(f.backends) > 1 {
 		f.add(never, nothing, "tcp-request inspect-delay 1m")

@@ -6,35 +6,28 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
 
+	"pen/test/lib/rig"
+	"pen/test/lib/stall"
 	"pen/test/lib/tier"
 )
 
 // fixedSeeds run with the other tests. README.md says what the first six find in old releases.
 var fixedSeeds = []uint64{535, 3629, 2117, 17, 27, 160, 5, 6, 13, 22, 375623085, 446995307, 562861985, 620063395, 620063488}
 
-func seeds() (all []uint64) {
-	if *firstSeed == 0 && *newSeeds == 0 {
-		return fixedSeeds
-	}
-	first := cmp.Or(*firstSeed, 1+rand.Uint64N(1e9))
-	for i := range max(*newSeeds, 1) {
-		all = append(all, first+uint64(i))
-	}
-	return all
-}
-
 func TestHaproxy(t *testing.T) {
 	tier.NeedProgram(t, "haproxy")
-	tolerated, all := harmlessInManual(t), seeds()
+	tolerated, all := harmlessInManual(t), rig.Seeds(fixedSeeds, *firstSeed, *newSeeds)
 	var mu sync.Mutex // guards the tallies
 	var comparisons, files tally
 	t.Cleanup(func() {
 		t.Logf("%d seeds from %d\ncomparisons: %v\nseeds, by their worst: %v", len(all), all[0], comparisons, files)
+		if err := stall.CheckShare(files[void], len(all)); err != nil {
+			t.Error(err)
+		}
 		if len(all) >= 50 && 2*(files[same]+files[harmless]) <= len(all) {
 			t.Error("most seeds must need no excuse")
 		}

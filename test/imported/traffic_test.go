@@ -34,6 +34,8 @@ const (
 	responseHeader aspect = "X-Mark of the response"
 	forwardedFor   aspect = "X-Forwarded-For"
 	forwardedProto aspect = "X-Forwarded-Proto"
+	accepted       aspect = "Accept-Encoding"
+	encoding       aspect = "encoding of the body"
 	server         aspect = "server"
 	cookie         aspect = "cookie" // sent back, not compared
 )
@@ -42,7 +44,8 @@ var (
 	nothing    []aspect
 	choice     = []aspect{server}
 	forwarding = []aspect{forwardedFor, forwardedProto}
-	everything = []aspect{destination, status, server, certificate, host, path, proxyHeader, requestHeader, responseHeader, forwardedFor, forwardedProto}
+	coding     = []aspect{accepted, encoding}
+	everything = []aspect{destination, status, server, certificate, host, path, proxyHeader, requestHeader, responseHeader, forwardedFor, forwardedProto, accepted, encoding}
 )
 
 type outcome map[aspect]string
@@ -117,6 +120,9 @@ func (r request) exchange(front string, o outcome) error {
 	if r.forges {
 		head += "X-Mark: client\r\nX-Forwarded-For: 192.0.2.9\r\nX-Forwarded-Proto: forged\r\n"
 	}
+	if r.client%4 == 0 {
+		head += "Accept-Encoding: gzip\r\n"
+	}
 	if r.cookie != "" {
 		head += "Cookie: " + r.cookie + "\r\n"
 	}
@@ -134,6 +140,7 @@ func (r request) exchange(front string, o outcome) error {
 	o[responseHeader] = list(response.Header, "X-Mark")
 	o[cookie], _, _ = strings.Cut(response.Header.Get("Set-Cookie"), ";")
 	if seen := response.Header.Get("X-Seen"); seen != "" {
+		o[encoding] = codingOf(response)
 		return json.Unmarshal([]byte(seen), &o)
 	}
 	return nil
@@ -217,18 +224,18 @@ func (s *standIn) serve(c net.Conn) {
 		return
 	}
 	seen[host], seen[path], seen[requestHeader] = r.Host, r.RequestURI, list(r.Header, "X-Mark")
-	for _, a := range forwarding {
+	for _, a := range []aspect{forwardedFor, forwardedProto, accepted} {
 		seen[a] = list(r.Header, string(a))
 	}
-	code := int32(http.StatusOK)
+	code, body := int32(http.StatusOK), longPage
 	if r.RequestURI == checkPage {
 		select {
 		case <-*s.checksDue.Load():
 		case <-time.After(5 * time.Second):
 		}
 		code = s.health.Load()
+		body = pageText(code)
 	}
-	body := pageText(code)
 	report, _ := json.Marshal(seen)
-	fmt.Fprintf(c, "HTTP/1.1 %d X\r\nConnection: close\r\nX-Mark: server\r\nX-Seen: %s\r\nContent-Length: %d\r\n\r\n%s", code, report, len(body), body)
+	fmt.Fprintf(c, "HTTP/1.1 %d X\r\nConnection: close\r\nContent-Type: text/html\r\nX-Mark: server\r\nX-Seen: %s\r\nContent-Length: %d\r\n\r\n%s", code, report, len(body), body)
 }

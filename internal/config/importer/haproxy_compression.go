@@ -17,6 +17,10 @@ const (
 // for types.
 func (p *proxy) keepCompression(s *statement) {
 	key := "compression " + strings.TrimSuffix(s.arg(1), "-res")
+	if key == compressionOffload && p.kind == "defaults" {
+		p.h.notes.add(needless, s.at, key, "haproxy ignores it in `defaults`")
+		return
+	}
 	if earlier := p.set[key]; earlier != nil && (key == compressionAlgo || key == compressionType) {
 		p.h.markTranslated(earlier.at)
 		s = &statement{at: s.at, words: slices.Concat(s.words, earlier.words[min(2, len(earlier.words)):])}

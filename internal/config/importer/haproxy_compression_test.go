@@ -11,6 +11,7 @@ func TestCompressionIsImported(t *testing.T) {
 		{"without HTML", "compression algo gzip; compression type text/css", []string{line, "warning: compression type"}},
 		{"without gzip", "compression algo deflate", []string{line, "warning: compression algo"}},
 		{"offload", "compression algo gzip; compression offload", []string{line, "header request remove Accept-Encoding\n", "!warning"}},
+		{"offload in defaults", "defaults; mode http; compression algo gzip; compression offload; listen b; bind :81; server s 10.0.0.2:80", []string{line, "!Accept-Encoding", "!warning"}},
 		{"in a frontend", "frontend f; bind :81; compression algo gzip; default_backend b; backend b; server s 10.0.0.2:80", []string{line, "!warning"}},
 		{"in one backend", "use_backend b if { hdr(host) a.org }; backend b; compression algo gzip; server s 10.0.0.2:80", []string{"service b\ncompress\n", "!warning"}},
 		{"identity", "compression algo identity", []string{none, "!warning"}},
