@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pen/internal/base/reclaim"
+	"pen/internal/base/ticks"
 	"pen/internal/config"
 	"pen/internal/host/cgroup"
 	"pen/proxy"
@@ -61,18 +62,24 @@ func (d *daemon) proxyOptions(plan *config.Plan) proxy.Options {
 }
 
 // reconcile applies every new view to the data plane. Changes made on this node are applied by
-// Change itself; this loop handles all else that is committed, such as server failures.
+// Change itself; this loop handles all else that is committed, such as server failures. It also
+// retries what could not be applied, since a file or a port may become available.
 func (d *daemon) reconcile(ctx context.Context) error {
 	for {
 		changed := d.state.Watch()
 		d.clock.At(time.Now()) // lets the clock catch up with a new command
 		d.configure()
 		d.commands.NoteView()
+		var retry <-chan time.Time
+		if d.configureFailure() != nil {
+			retry = time.After(ticks.Until(serviceCheckInterval))
+		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
 		case <-d.wakeup:
+		case <-retry:
 		}
 	}
 }

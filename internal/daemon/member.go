@@ -73,7 +73,7 @@ type member struct {
 	holds context.Context    // for work that must not outlast this node's service
 	stop  context.CancelFunc // ends holds
 
-	configureErr atomic.Pointer[error] // the result of last configuring the data plane; nil: not configured yet
+	isConfigured atomic.Bool // the data plane has been given the settings, even if it has not taken all
 
 	setLocal  func(func(*config.Local))    // changes the settings of this process
 	configure func()                       // applies them to the data plane
@@ -281,7 +281,7 @@ func (m *member) run(ctx context.Context) error {
 	group.Go(func() error { m.awaitBacklog(clusterCtx); return nil })
 	group.Go(func() error { m.tracking.Run(clusterCtx); return nil })
 	group.Go(func() error { m.runAs.Watch(clusterCtx, m.owner.Impairment(holder.SourceRunAs)); return nil })
-	go m.watchServices(clusterCtx) // not waited for: reading a file may hang in the kernel
+	go m.watchCertificates(clusterCtx) // not waited for: reading a file may hang in the kernel
 	group.Go(func() error { m.keepRevisionsReadable(clusterCtx); return nil })
 	group.Go(func() error { m.followVIPs(clusterCtx); return nil })
 	group.Go(func() error { m.upgrader.run(m.holds); return nil })

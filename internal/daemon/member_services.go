@@ -16,14 +16,14 @@ func (m *member) configured(err error) {
 		m.adoptSavedClients() // a node without virtual addresses begins no term, and may serve at once
 	}
 	m.owner.Configured(err)
-	m.configureErr.Store(&err)
+	m.isConfigured.Store(true)
 	// Without a recheck, a leader that is ready would be replaced as ineligible.
 	m.owner.Recheck()
 }
 
 // notOpenErr returns an error until the data plane has been given the settings.
 func (m *member) notOpenErr() error {
-	if m.configureErr.Load() == nil {
+	if !m.isConfigured.Load() {
 		return holder.ErrNotOpen
 	}
 	return nil
@@ -31,13 +31,9 @@ func (m *member) notOpenErr() error {
 
 const serviceCheckInterval = 2 * time.Second
 
-// watchServices notices a replaced certificate, and a file or port that has become available, until
-// ctx ends.
-func (m *member) watchServices(ctx context.Context) {
+// watchCertificates notices a replaced certificate, until ctx ends.
+func (m *member) watchCertificates(ctx context.Context) {
 	for wait.Sleep(ctx, ticks.Until(serviceCheckInterval)) {
 		m.proxy.RefreshCertificates()
-		if err := m.configureErr.Load(); err != nil && *err != nil {
-			m.wake()
-		}
 	}
 }
