@@ -23,8 +23,8 @@ import (
 
 const (
 	// guardTimeout is how long the guard may take to answer a ping (an order with Answer set).
-	// pingInterval is the age of the guard's last report from which every order is a ping.
 	guardTimeout = 2 * time.Second
+	// Once the guard has not reported for pingInterval, each order asks it for an answer.
 	pingInterval = guardTimeout / 4
 	// Bounds of the backoff between restarts of the guard.
 	restartMin, restartMax = 50 * time.Millisecond, 5 * time.Second

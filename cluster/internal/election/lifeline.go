@@ -11,8 +11,9 @@ import (
 type lifeline struct {
 	process ident.ID // the boot id of the peer's process
 	broken  bool     // the idle connection to the peer was reset, or has timed out
-	// refused is set when the peer's process has seemed to end, usually by a refused connect, so soon
-	// after its last answer that its machine cannot have rebooted.
+	// refused is set if the peer's process seemed to end within MaxWatchGap of its last answer, usually
+	// because a connect was refused. No machine reboots that fast, so a broken lifeline then points to a
+	// packet filter, and not to a reboot.
 	refused bool
 }
 

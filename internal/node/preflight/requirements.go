@@ -88,8 +88,8 @@ func isDirectory(name string) error {
 	return err
 }
 
-// missingForService is missingRequirements for one service. Files that are read at run time must be
-// readable by pen's user.
+// missingForService returns what the service s needs and this machine lacks: its listen address, its check
+// program, or read access to its TLS files. who is the user that pen changes to, or nil.
 func missingForService(l *config.Local, who *privileges.User, s *state.Service) (all []config.Problem) {
 	addProblem := func(o state.Option, err error) {
 		if err != nil {
