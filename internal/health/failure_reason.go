@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -95,6 +96,18 @@ func innermost(err error) error {
 		err = call.Err
 	}
 	return err
+}
+
+// PublicReason returns a reason without the text that its check expects, which may be secret. No check
+// quotes that text, but a reason in the stored state may.
+func PublicReason(reason string) string {
+	if answer, _, ok := strings.Cut(reason, ` has no "`); ok && strings.HasPrefix(reason, "the answer ") {
+		return answer + " lacks the expected text"
+	}
+	if status, _, ok := strings.Cut(reason, `, and no "`); ok && strings.HasPrefix(reason, "HTTP ") {
+		return status + ", and its body lacks the expected text"
+	}
+	return reason
 }
 
 // quote quotes and truncates a server's bytes for a one-line message.

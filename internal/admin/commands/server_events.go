@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pen/internal/admin/facts"
+	"pen/internal/health"
 	"pen/proxy"
 	"pen/state"
 )
@@ -66,7 +67,7 @@ func (l *serverEvents) note(t *proxy.ServerTransition, at time.Time) {
 		Kind:      facts.EventServer,
 		Service:   t.Service,
 		Server:    slotText(t.Number),
-		Why:       t.Reason,
+		Why:       health.PublicReason(t.Reason),
 		CheckPort: t.CheckPort,
 	}
 	name := t.Address
@@ -78,8 +79,8 @@ func (l *serverEvents) note(t *proxy.ServerTransition, at time.Time) {
 		word = "down"
 	}
 	e.Text = fmt.Sprintf("%s: server %s (%s) is %s", t.Service, e.Server, name, word)
-	if t.Reason != "" {
-		e.Text += ": " + t.Reason
+	if e.Why != "" {
+		e.Text += ": " + e.Why
 	}
 	if len(l.last) >= maxServerEvents {
 		l.last = slices.Delete(l.last, 0, 1)

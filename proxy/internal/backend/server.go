@@ -143,6 +143,7 @@ func (v *Server) stats() ServerStats {
 		Silent:   v.silentNow(),
 		Checks:   v.checks.Load(),
 	}
+	st.Down.Reason = health.PublicReason(st.Down.Reason)
 	st.FailedProbes = int(v.failedTries.Load())
 	st.FirstByte = v.firstByteTime.mean()
 	st.CameUp, st.WentDown = v.transitionCounts()
