@@ -101,6 +101,14 @@ func TestKeywordsByClusterState(t *testing.T) {
 	}
 }
 
+func TestARefusalForTheStateLevelNamesTheSetting(t *testing.T) {
+	tier.NotQuick(t, tier.Heavy)
+	inWorld(t, mixed, false, func(w *world) {
+		w.writeFile("http", "timeout 9", "compress", "retries 7")
+		w.refuses("reload", refusal{mixed, "compress on: state level 13 is needed", "see penctl cluster"})
+	})
+}
+
 var changeLine = regexp.MustCompile(`(?m)^[-+] .*`)
 
 // servesWithoutAServer are the keywords with which a world counts as a working site, although its server is

@@ -201,6 +201,10 @@ func TestPenDoesNotDiscoverItself(t *testing.T) {
 			r.t.Fatal(err)
 		}
 		r.after(1, "- 10.0.0.1")
+		r.after(2*missesToLeave, "- 10.0.0.1")
+		if got := r.Troubles(); len(got) != 0 {
+			t.Errorf("troubles although the name has a usable address: %+v", got)
+		}
 		r.say("app", "10.0.0.80")
 		r.after(2*missesToLeave, "- 10.0.0.1")
 		if got := r.Troubles(); len(got) != 1 || !strings.Contains(got[0].Err.Error(), "pen's own listener") {

@@ -94,6 +94,8 @@ func TestListeners(t *testing.T) {
 		{"http on a relay", relay, relay + ";http", ""},
 		{"TLS is removed", secure, edit(secure, "ssl_certificate www.pem;", ""), "site: port 8443 would no longer speak TLS"},
 		{"TLS is removed from a relay", relay + ";ssl_certificate www.pem", relay, "site: port 8080 would no longer speak TLS"},
+		{"TLS moves to a server in a later slot", edit(secure, servers, "server 1 address 10.0.0.1 port 80"), "service site;listen 8443;server 1 address 10.0.0.1 port 443", ""},
+		{"TLS is replaced by routes for other names", relay + ";ssl_certificate www.pem", "service front;listen 8080;route shop.test site;service site;" + servers, "front: www.test would match nothing at port 8080"},
 		{"TLS moves to the servers", secure, "service site;listen 8443;server v 10.0.0.1:443", ""},
 	})
 }
@@ -177,6 +179,7 @@ func TestCertificates(t *testing.T) {
 		{"a name that only a path serves", byPath, edit(byPath, " shop.pem", ""), lost},
 		{"a name that only a domain's path serves", byDomain, edit(byDomain, " shop.pem", ""), lost},
 		{"a name that only a partial name's path serves", byPartial, edit(byPartial, " shop.pem", ""), lost},
+		{"a name that only a partial name's exact path serves", edit(byPartial, "*/app", "*=/app"), edit(byPartial, "*/app", "*=/app", " shop.pem", ""), lost},
 		{"a name that another wildcard does not serve", edit(byPartial, "sh*/", "ww*/"), edit(byPartial, "sh*/", "ww*/", " shop.pem", ""), ""},
 		{"a name that is served after many refused paths", refusing, edit(refusing, " shop.pem", ""), lost},
 		{"a name that has had none", edit(many, " shop.pem", ""), edit(many, " shop.pem", "", "web2", "web3"), ""},
@@ -232,6 +235,18 @@ func TestOnlyWhatChangesIsTried(t *testing.T) {
 	}
 }
 
+// With `health_all_down serve`, servers that fail their checks get clients only while there is no emergency
+// server.
+func TestANewEmergencyServerIsTriedIfItMakesChecksCount(t *testing.T) {
+	for policy, want := range map[string]string{"serve": "new site", "refuse": ""} {
+		before := plain + ";health_all_down " + policy
+		c := outage.Change{Before: viewOf(t, "/", before), After: viewOf(t, "/", before+";emergency 10.0.0.3:80")}
+		if _, got := find(t, c); got != want {
+			t.Errorf("%s: got the rounds %q, want %q", policy, got, want)
+		}
+	}
+}
+
 func TestNewContentsOfAFileAreTried(t *testing.T) {
 	view := viewOf(t, "/", relay+";health redis;ssl_servers verify",
 		state.Set{Service: "site", Option: state.OptHealthPasswordFile, Value: state.Text("stored:password")},
@@ -260,6 +275,7 @@ func TestTheSecondTryDecides(t *testing.T) {
 		{late, passed, ""},
 		{late, dead, siteIsDead},
 		{dead, late, siteIsDead},
+		{outage.Result{Failure: "early", Unsure: true}, late, "unsure site: service site may have no working server: late"},
 	} {
 		results := []outage.Result{row.first, passed, row.second}
 		got := outage.Find(t.Context(), c, func(context.Context, outage.Side, []string) []outage.Result {

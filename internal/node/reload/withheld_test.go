@@ -42,8 +42,9 @@ func (n *node) reverted(text string) state.Health {
 
 func TestAWithheldDefaultIsAnOrdinaryDifference(t *testing.T) {
 	const site = twoServers + "health tcp\n"
-	for _, mark := range []state.Level{noMark, someDefaults} {
-		n := stored(t, state.ReplayLevel, mark, site+"health_all_down serve")
+	for _, levels := range [][2]state.Level{{state.ReplayLevel, noMark}, {state.ReplayLevel, someDefaults}, {state.BaseLevel, someDefaults}} {
+		mark := levels[1]
+		n := stored(t, levels[0], mark, site+"health_all_down serve")
 		n.verdicts("refused", "refused")
 		n.migrate(site)
 		n.reload(site + "server c 10.0.0.3:6379\n")
@@ -135,6 +136,20 @@ func TestSinglePrimaryWaitsWhereItMayStopASite(t *testing.T) {
 		n.reload(site)
 		if got := n.health().SinglePrimary; got != c.want {
 			t.Errorf("%s: got single_primary %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+func TestTheHarmOfSinglePrimaryCountsServersInMaint(t *testing.T) {
+	const site = twoServers + "health http /primary\n"
+	for second, want := range map[state.ServerState]string{
+		state.Ready: "2 of its servers pass the check",
+		state.Maint: "2 of its servers pass the check or are in maint",
+	} {
+		n := storedByEarlierRelease(t, site+"no single_primary")
+		n.apply(state.SetServer{Index: 1, Fields: state.FieldState, Server: state.Server{State: second}})
+		if got := n.lacking(site)["single_primary"]; got != want {
+			t.Errorf("%v: got %q, want %q", second, got, want)
 		}
 	}
 }
