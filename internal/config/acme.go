@@ -14,8 +14,9 @@ import (
 var acmeKeywords = []Keyword{
 	{
 		Name: "acme", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-		Args:  []Arg{{Name: "NAME ...", Type: TypeWords, list: true, public: true}},
-		Help:  "use TLS to clients, and order and renew certificates for these names",
+		Args: []Arg{{Name: "NAME ...", Type: TypeWords, list: true, public: true}},
+		Help: "use TLS to clients, and order and renew certificates for these names",
+		Side: AtListener, Guards: true, NeedsMachine: true, WayToHaveBoth: "write all names in one line",
 		check: checkACMENames,
 		ops:   setACMENames(state.OptACME),
 		reply: queryReply(func(s *state.Settings) string { return s.TLS.ACME }),
@@ -30,8 +31,10 @@ var acmeKeywords = []Keyword{
 			u, err := url.Parse(text)
 			return err == nil && u.Scheme == "https" && u.Hostname() != "" && u.User == nil
 		})),
-	fileKeyword(state.OptACMECAFile, "FILE", "CA certificates for verifying acme_server"),
-	passwordFileKeyword(state.OptACMEEABFile, "file with the key ID and HMAC key for external account binding at the ACME CA"),
+	fileKeyword(state.OptACMECAFile, "FILE", "CA certificates for verifying acme_server").
+		with(Traits{NeedsMachine: true}),
+	passwordFileKeyword(state.OptACMEEABFile, "file with the key ID and HMAC key for external account binding at the ACME CA").
+		with(Traits{NeedsMachine: true}),
 }
 
 var certificatesKeyword = Keyword{

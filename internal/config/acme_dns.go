@@ -13,9 +13,10 @@ import (
 var acmeDNSKeywords = []Keyword{
 	{
 		Name: "acme_dns", Kind: KindReplicated, Negatable: true, NotOriginal: true,
-		Args:  []Arg{{Name: "exec|rfc2136", Type: TypeEnum, Among: []string{"exec", "rfc2136"}}, {Name: "TARGET", Type: TypeText, public: true}},
-		Help:  "answer ACME challenges in DNS, through a program or by updates to a name server",
-		check: checkDNSProvider,
+		Args:         []Arg{{Name: "exec|rfc2136", Type: TypeEnum, Among: []string{"exec", "rfc2136"}}, {Name: "TARGET", Type: TypeText, public: true}},
+		Help:         "answer ACME challenges in DNS, through a program or by updates to a name server",
+		NeedsMachine: true,
+		check:        checkDNSProvider,
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			if !s.No && len(s.Args) == 0 {
 				return nil, nil
@@ -30,11 +31,13 @@ var acmeDNSKeywords = []Keyword{
 		},
 		reply: textReply(state.OptACMEDNS),
 	},
-	passwordFileKeyword(state.OptACMEDNSKeyFile, "file with the TSIG key that signs the updates of acme_dns rfc2136"),
+	passwordFileKeyword(state.OptACMEDNSKeyFile, "file with the TSIG key that signs the updates of acme_dns rfc2136").
+		with(Traits{Awaits: NeedDNSUpdates, NeedsMachine: true}),
 	{
 		Name: "acme_dns_domains", Kind: KindReplicated, Negatable: true, NotOriginal: true,
-		Args: []Arg{{Name: "DOMAIN ...", Type: TypeWords, public: true}},
-		Help: "use acme_dns only for wildcards and for the names in these domains",
+		Args:  []Arg{{Name: "DOMAIN ...", Type: TypeWords, public: true}},
+		Help:  "use acme_dns only for wildcards and for the names in these domains",
+		Needs: []Need{NeedACMEDNS}, Prepares: true,
 		check: func(s *Statement) *Error {
 			if i := slices.IndexFunc(s.ArgTexts(0), state.IsWildcard); i >= 0 {
 				return &Error{Pos: s.ArgPos(i), What: "acme_dns_domains: a domain includes all names below it, so leave out the *"}
@@ -45,7 +48,8 @@ var acmeDNSKeywords = []Keyword{
 		reply: textReply(state.OptACMEDNSDomains),
 	},
 	notOriginal(number(state.OptACMEDNSDelay, Arg{Name: "SECONDS", Type: TypeInt, Max: state.MaxACMEDNSDelay},
-		"wait this long for a challenge's DNS record; 0: ask the zone's name servers")),
+		"wait this long for a challenge's DNS record; 0: ask the zone's name servers")).
+		with(Traits{Needs: []Need{NeedACMEDNS}, Prepares: true}),
 }
 
 func (s *Statement) dnsProvider() (state.DNSProvider, error) {

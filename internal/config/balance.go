@@ -17,7 +17,8 @@ var balanceKeyword = Keyword{
 		{Name: "FORMULA", Type: TypeEnum, Among: slices.Concat(hashes, keySources), Optional: true},
 		{Name: "NAME", Type: TypeText, Optional: true, public: true},
 	},
-	Help:      "how a server is chosen for a client that has none",
+	Help: "how a server is chosen for a client that has none",
+	Side: AtServers, Requires: NeedRequestsForKey,
 	StandsFor: []string{"weighted_roundrobin", "leastconn", "weight", "prio", "hash"},
 	check:     checkBalance, ops: balanceOps, reply: queryReply(balanceOf),
 }
@@ -28,7 +29,8 @@ var stickyKeyword = Keyword{
 		{Name: "MODE", Type: TypeEnum, Among: []string{"address", "off", "cookie"}},
 		{Name: "NAME", Type: TypeText, Optional: true, public: true},
 	},
-	Help:      "keep a client on its server by its address, by pen's own cookie NAME, or not at all",
+	Help: "keep a client on its server by its address, by pen's own cookie NAME, or not at all",
+	Side: AtServers, Needs: []Need{NeedHTTPForCookie},
 	StandsFor: []string{"roundrobin", "cookie"},
 	check:     checkSticky, ops: stickyOps, reply: queryReply(stickyOf),
 }

@@ -24,13 +24,11 @@ func (s *Statement) IsClassic() bool {
 	case len(s.Args) == 0:
 		return true
 	}
-	switch s.Keyword.Name {
-	case "acl", "client_acl", "control_acl", "tarpit_acl":
-		return s.Args[0].list().Name == ""
-	case "server":
+	if s.Keyword.Name == "server" {
 		return s.isClassicServer()
 	}
-	return true
+	namesList := len(s.Keyword.Args) > 0 && s.Keyword.Args[0].Type == TypeList && s.Args[0].IsName()
+	return !namesList
 }
 
 // IsClassicArgument reports whether the statement stands for a short option or a positional argument. A long

@@ -24,19 +24,21 @@ var clusterKeywords = []Keyword{
 		set:  func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Cluster = v.Text }) },
 	}),
 	asClusterKeyword(Keyword{
-		Name: "cluster_key",
-		Args: []Arg{{Name: "FILE", Type: TypePath}},
-		Help: "file with the cluster key, the same on all nodes; `pen --genkey` generates one",
-		set:  func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.ClusterKey = s.path(v.Text) }) },
+		Name:              "cluster_key",
+		Args:              []Arg{{Name: "FILE", Type: TypePath}},
+		Help:              "file with the cluster key, the same on all nodes; `pen --genkey` generates one",
+		keepsRelativePath: true,
+		set:               func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.ClusterKey = s.path(v.Text) }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(l.ClusterKey)
 		},
 	}),
 	asClusterKeyword(Keyword{
 		Name: "peers", Reloaded: true,
-		Args: []Arg{{Name: "PEER", Type: TypePeers}},
-		Help: "addresses of all nodes, including this one; the same list on every node",
-		set:  setPeers,
+		Args:          []Arg{{Name: "PEER", Type: TypePeers}},
+		Help:          "addresses of all nodes, including this one; the same list on every node",
+		WayToHaveBoth: "name all nodes in one line",
+		set:           setPeers,
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(peersText(l.Peers))
 		},
@@ -98,10 +100,11 @@ var clusterKeywords = []Keyword{
 		},
 	}),
 	asClusterKeyword(Keyword{
-		Name: "gateway",
-		Args: []Arg{{Name: "auto|none|ADDRESS ...", Type: TypeWords, public: true}},
-		Help: "machine that one node of a pair must reach to hold the addresses alone",
-		set:  setGateway,
+		Name:          "gateway",
+		Args:          []Arg{{Name: "auto|none|ADDRESS ...", Type: TypeWords, public: true}},
+		Help:          "machine that one node of a pair must reach to hold the addresses alone",
+		WayToHaveBoth: "name all gateways in one line",
+		set:           setGateway,
 		reply: func(_ *Statement, _ *state.View, l *Local) string {
 			return line(cmp.Or(l.Gateway, "auto"))
 		},
@@ -117,7 +120,8 @@ var clusterKeywords = []Keyword{
 		},
 		check: checkAbsPath,
 	}),
-	runAsKeyword("notify_run_as", "the program of notify", func(l *Local) *string { return &l.NotifyRunAs }),
+	runAsKeyword("notify_run_as", "the program of notify", func(l *Local) *string { return &l.NotifyRunAs }).
+		with(Traits{Needs: []Need{NeedNotify}, ownFileOnly: true}),
 }
 
 // maxGateways is the most addresses that `gateway` accepts. When one gateway stops answering, all are

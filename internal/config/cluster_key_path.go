@@ -6,10 +6,7 @@ import (
 	"strings"
 )
 
-// secretPaths are the start-only keywords whose path is relative to the file that names it.
-var secretPaths = []string{"cluster_key", "track_password_file"}
-
-// relocateKeyPath rewrites a line of secretPaths from a file in directory from for a file in
+// relocateKeyPath rewrites a line with one path from a file in directory from for a file in
 // directory to: a relative path becomes absolute.
 func relocateKeyPath(text, from, to string) string {
 	word, path, _ := strings.Cut(text, " ")
@@ -28,10 +25,10 @@ func sameDir(a, b string) bool { return a == b || canonicalPath(a) == canonicalP
 
 // forFile returns l adjusted for being saved to path.
 func (l Local) forFile(path string) Local {
-	for _, word := range secretPaths {
-		if text := l.StartLines[word]; text != "" {
+	for _, k := range table {
+		if text := l.StartLines[k.Name]; k.keepsRelativePath && text != "" {
 			l.StartLines = maps.Clone(l.StartLines)
-			l.StartLines[word] = relocateKeyPath(text, filepath.Dir(l.File), filepath.Dir(path))
+			l.StartLines[k.Name] = relocateKeyPath(text, filepath.Dir(l.File), filepath.Dir(path))
 		}
 	}
 	return l

@@ -2,7 +2,6 @@ package config
 
 import (
 	"os"
-	"slices"
 	"strings"
 
 	"pen/state"
@@ -21,11 +20,11 @@ var queryKeywords = []Keyword{
 	certificatesKeyword,
 	clientKeyword,
 	clusterKeyword,
-	queryKeyword("close", "close a connection at once", optionalInt("N")),
-	queryKeyword("connection", "show one connection", optionalInt("N")),
+	perService(queryKeyword("close", "close a connection at once", optionalInt("N"))),
+	perService(queryKeyword("connection", "show one connection", optionalInt("N"))),
 	notOriginal(queryKeyword("config", "show the current settings as a short configuration file")),
 	connectionsKeyword,
-	notOriginal(queryKeyword("counters", "show this node's counters: refusals by reason, failovers, limits reached")),
+	perService(notOriginal(queryKeyword("counters", "show this node's counters: refusals by reason, failovers, limits reached"))),
 	notOriginal(queryKeyword("diff", "show how the settings differ from the file", optionalNode)),
 	notOriginal(queryKeyword("doctor", "find problems on the nodes and between them, and show how to fix them", Arg{Name: "json", Type: TypeEnum, Among: []string{"json"}, Optional: true})),
 	notOriginal(queryKeyword("events", "show recent events: moves, servers, settings, refusals", optionalCount("N"))),
@@ -36,14 +35,14 @@ var queryKeywords = []Keyword{
 		reply: func(*Statement, *state.View, *Local) string { return lineInt(os.Getpid()) },
 	},
 	machineKeyword,
-	notOriginal(queryKeyword("rebalance", "spread the remembered clients evenly over the servers, without closing connections")),
-	queryKeyword("recent", "list the clients of the last SECONDS, by default 300", optionalInt("SECONDS")),
+	perService(notOriginal(queryKeyword("rebalance", "spread the remembered clients evenly over the servers, without closing connections"))),
+	perService(queryKeyword("recent", "list the clients of the last SECONDS, by default 300", optionalInt("SECONDS"))),
 	notOriginal(queryKeyword("reload", "read the configuration file again, as on SIGHUP", optionalWord("check"), optionalWord(Anyway))),
 	notOriginal(queryKeyword("reopen", "reopen the log files after a rotation, without reading the settings")),
 	notOriginal(queryKeyword("revert", "reset the settings to those of the file", optionalNode, Arg{Name: "check", Type: TypeEnum, Among: []string{"check"}, Optional: true})),
-	queryKeyword("servers", "list the servers, one per line"),
-	queryKeyword("socket", "show which connection a socket belongs to", optionalInt("FD")),
-	queryKeyword("status", "write the HTML status file and send it"),
+	perService(queryKeyword("servers", "list the servers, one per line")),
+	perService(queryKeyword("socket", "show which connection a socket belongs to", optionalInt("FD"))),
+	perService(queryKeyword("status", "write the HTML status file and send it")),
 	notOriginal(queryKeyword("upgrade", "replace the running program with the installed one, without refusing clients")),
 	queryKeyword("write", "save the settings as a configuration file", Arg{Name: "FILE", Type: TypePath, Optional: true}),
 	{
@@ -86,8 +85,13 @@ func optionalInt(name string) Arg {
 
 // queryKeyword is a word of the control port that a handler of the daemon answers.
 func queryKeyword(name, help string, args ...Arg) Keyword {
-	perService := slices.Contains([]string{"close", "connection", "counters", "rebalance", "recent", "servers", "socket", "status"}, name)
-	return Keyword{Name: name, Kind: KindRead, PerService: perService, Contexts: InControl, Args: args, Help: help}
+	return Keyword{Name: name, Kind: KindRead, Contexts: InControl, Args: args, Help: help}
+}
+
+// perService marks a command that is about one service.
+func perService(k Keyword) Keyword {
+	k.PerService = true
+	return k
 }
 
 func modeReply(s *Statement, v *state.View, _ *Local) string {

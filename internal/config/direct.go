@@ -14,6 +14,7 @@ var directKeywords = []Keyword{
 		Name: "dsr_if", Kind: KindReplicated, Negatable: true, PerService: true,
 		Args: []Arg{{Name: "INTERFACE", Type: TypeText, public: true}},
 		Help: "interface on which to forward packets to servers that reply to clients directly",
+		Side: AtListener, NeedsMachine: true,
 		check: func(s *Statement) *Error {
 			if s.No || len(s.Args) == 0 {
 				return nil
@@ -26,7 +27,8 @@ var directKeywords = []Keyword{
 		ops:    directOps,
 		reject: directRefuse,
 	},
-	tarpitKeyword(listKeyword(state.OptTarpit, state.OptTarpitList, "access list of unused addresses that accept connections and never serve them; -1: none")),
+	tarpitKeyword(listKeyword(state.OptTarpit, state.OptTarpitList, "access list of unused addresses that accept connections and never serve them; -1: none")).
+		with(Traits{Side: AtListener}),
 	{
 		Name: "dsr_ip", Kind: KindIgnored, Args: []Arg{text("ADDRESS")},
 		Help:     "accepted without effect, as in the original",

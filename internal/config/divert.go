@@ -17,6 +17,7 @@ var divertKeyword = Keyword{
 	Args:   []Arg{divertSubject, {Name: "... SERVICE", Type: TypeWords}},
 	NoArgs: []Arg{divertSubject, {Name: "...", Type: TypeWords}},
 	Help:   "send requests with a method or header to another service",
+	Side:   AtClients, Guards: true, Needs: []Need{NeedOwnServers}, notInDefaults: true,
 	check: func(s *Statement) *Error {
 		if len(s.Args) == 0 {
 			return nil

@@ -6,27 +6,10 @@ import (
 	"time"
 )
 
-// unitNeededFrom has, for the times that other programs count in milliseconds, the lowest bare number that
-// is more likely meant so than in seconds.
-var unitNeededFrom = map[string]int{
-	"timeout":              100,
-	"health_interval":      100,
-	"health_fast_interval": 100,
-	"health_timeout":       100,
-	"track_interval":       100,
-	"track_fast_interval":  100,
-	"track_timeout":        100,
-	"response_timeout":     1000,
-}
-
 // LacksUnit reports whether a value of the keyword is a bare number that needs its unit.
 func (k *Keyword) LacksUnit(value string) bool {
-	lowest, isTime := unitNeededFrom[k.Name]
-	if !isTime {
-		return false
-	}
 	n, err := strconv.ParseFloat(value, 64)
-	return err == nil && n >= float64(lowest)
+	return k.unitFrom > 0 && err == nil && n >= float64(k.unitFrom)
 }
 
 // withUnit returns a line in seconds with its unit, if it needs one.

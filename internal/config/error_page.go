@@ -13,7 +13,8 @@ func errorPageKeyword() Keyword {
 	for _, page := range state.ErrorPages {
 		status.Among = append(status.Among, strconv.Itoa(page.Status))
 	}
-	k := publicFileKeyword(state.OptErrorPage, "FILE", "page to send in place of pen's own response with this status", status)
+	k := publicFileKeyword(state.OptErrorPage, "FILE", "page to send in place of pen's own response with this status", status).
+		with(Traits{Side: AtClients, Needs: []Need{NeedHTTP}, NeedsMachine: true})
 	k.ops = errorPageOps
 	return k
 }

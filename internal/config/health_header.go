@@ -7,11 +7,21 @@ import (
 	"pen/state"
 )
 
+// A keyword that may stand on several lines is no option of the state. A new one follows this example:
+//
+//  1. In package state, a file like health_headers.go has its type, its operation, and how to apply, compare and
+//     merge it. The field goes into Service, and the operation into ops.go, encode.go, apply.go, diff.go,
+//     reload_merge.go, snapshot_restore.go and audit_log.go.
+//  2. Here, it gets a file like this one and a row in the table. write_text.go, diff.go and Statement.Subject
+//     must know it, and so must setting.isOn in package checks.
+//  3. changesSettings in package proxy must compare it, or a change is published while the loops run.
+
 var healthHeaderKeyword = Keyword{
 	Name: "health_header", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true, Repeatable: true,
 	Args:   []Arg{headerName, {Name: "VALUE", Type: TypeWords}},
 	NoArgs: []Arg{headerName},
 	Help:   "header that HTTP checks send",
+	Side:   AtServers, Needs: []Need{NeedHealth, NeedHTTPCheck}, Prepares: true, hashSpelling: attachHash,
 	check: func(s *Statement) *Error {
 		if len(s.Args) == 0 {
 			return nil

@@ -13,7 +13,7 @@ func Help(word string) string {
 		return list()
 	}
 	rows := byName[word]
-	if len(rows) == 0 {
+	if len(rows) == 0 || rows[0].isRetired {
 		text := fmt.Sprintf("help: unknown keyword %q", word)
 		if near := nearest(word, newParser(AnyContext).names(false)); near != "" {
 			text += fmt.Sprintf(", did you mean %q", near)

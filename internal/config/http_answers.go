@@ -15,8 +15,9 @@ const httpsPort = 443
 var answerKeywords = []Keyword{
 	{
 		Name: "redirect", Kind: KindReplicated, Negatable: true, PerService: true, NotOriginal: true,
-		Args:   []Arg{{Name: "https [PORT]|to URL [STATUS]", Type: TypeWords}},
-		Help:   "redirect clients without TLS to the same URL with https, or all clients to another URL",
+		Args: []Arg{{Name: "https [PORT]|to URL [STATUS]", Type: TypeWords}},
+		Help: "redirect clients without TLS to the same URL with https, or all clients to another URL",
+		Side: AtClients, Requires: NeedRequestsToRedirect,
 		public: publicURLs,
 		check:  func(s *Statement) *Error { _, err := s.redirect(); return err },
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
@@ -27,7 +28,8 @@ var answerKeywords = []Keyword{
 	},
 	maintenanceKeyword,
 	errorPageKeyword(),
-	publicFileKeyword(state.OptACMEDir, "DIR", "serve ACME challenges from DIR/.well-known/acme-challenge on any node"),
+	publicFileKeyword(state.OptACMEDir, "DIR", "serve ACME challenges from DIR/.well-known/acme-challenge on any node").
+		with(Traits{Side: AtListener, Needs: []Need{NeedOwnHTTP}}),
 }
 
 // redirect returns the operations of a `redirect` statement.

@@ -79,7 +79,7 @@ const (
 	TypeWords               // all words that are left, which the keyword checks
 )
 
-// Keyword is one row of the table. It is shared: do not change it.
+// Keyword is one row of the table, with all that is known about the keyword. It is shared: do not change it.
 type Keyword struct {
 	Name        string
 	Args        []Arg
@@ -89,13 +89,14 @@ type Keyword struct {
 	BareAllowed bool  // valid without arguments, even in strict parsing
 	PerService  bool  // is about one service
 	Contexts    Context
-	StartOnly   bool     // has an effect only when the process starts
-	Reloaded    bool     // with StartOnly: also applied at a reload
-	NotOriginal bool     // unknown to the original pen: always parsed strictly
-	subjectArgs int      // number of arguments in the query form
-	Repeatable  bool     // statements accumulate instead of replacing each other
-	Help        string   // one line, lower case, no period
-	StandsFor   []string // the other keywords whose settings it sets
+	StartOnly   bool   // has an effect only when the process starts
+	Reloaded    bool   // with StartOnly: also applied at a reload
+	NotOriginal bool   // unknown to the original pen: always parsed strictly
+	subjectArgs int    // number of arguments in the query form
+	Repeatable  bool   // statements accumulate instead of replacing each other
+	Help        string // one line, lower case, no period
+
+	Traits
 
 	ops      func(s *Statement, e *environment) ([]state.Op, error)
 	set      func(s *Statement, l *Local)
@@ -111,6 +112,7 @@ type Keyword struct {
 	public func(words []string, isNegated bool) []string
 
 	isCommand bool // listed in penctl(1) instead of pen.conf(5)
+	isRetired bool // see retiredKeywords
 	fileOnly  bool // refused on the command line, so help names no option
 
 	namesPassword bool // see passwordFileKeyword
@@ -122,6 +124,9 @@ func Keywords() []*Keyword { return slices.Clone(table) }
 // Lookup returns the keyword with the given name, or nil. If the name has one meaning on the control
 // port and another elsewhere, it returns the control port's keyword.
 func Lookup(name string) *Keyword { return lookup(name, InControl) }
+
+// KeywordOf returns the keyword that sets an option, or nil if this version has no such option.
+func KeywordOf(o state.Option) *Keyword { return lookup(keywordOf(o.String()), InFile) }
 
 // lookup returns the keyword of that name that is allowed in the context, else one that is allowed
 // elsewhere, else nil.

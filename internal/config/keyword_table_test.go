@@ -41,7 +41,7 @@ func TestRowsAreWhole(t *testing.T) {
 
 func TestEveryOptionOfTheStateHasAWord(t *testing.T) {
 	for _, o := range state.Options() {
-		k := Lookup(keywordOf(o.String()))
+		k := KeywordOf(o)
 		if k == nil || k.Kind != KindReplicated || k.PerService == o.Global() {
 			t.Errorf("%v: got %+v", o, k)
 		}
@@ -138,5 +138,14 @@ func TestManual(t *testing.T) {
 	cmd.Stderr = &complaints
 	if err := cmd.Run(); err != nil || complaints.Len() > 0 {
 		t.Errorf("groff: %v\n%s", err, complaints.String())
+	}
+}
+
+func TestRetiredKeywordsAreReadButHaveNoHelp(t *testing.T) {
+	for word, line := range map[string]string{"edition": "edition 2027", "http_errors": "http_errors"} {
+		read(t, line)
+		if got := Help(word); !strings.HasPrefix(got, errorMark+"help: unknown keyword") {
+			t.Errorf("%s: got %q, want an unknown keyword", word, got)
+		}
 	}
 }

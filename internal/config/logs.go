@@ -21,9 +21,10 @@ var accessFormats = []string{"logfmt", FormatJSON}
 var logKeywords = []Keyword{
 	{
 		Name: "log", Kind: KindLocal, Negatable: true,
-		Args: []Arg{{Name: "FILE|HOST:PORT", Type: TypePath}},
-		Help: "log what clients send, to a file or to penlogd",
-		set:  setLog(func(l *Local) *string { return &l.Log }),
+		Args:  []Arg{{Name: "FILE|HOST:PORT", Type: TypePath}},
+		Help:  "log what clients send, to a file or to penlogd",
+		saved: asByOriginal,
+		set:   setLog(func(l *Local) *string { return &l.Log }),
 		reply: func(s *Statement, _ *state.View, l *Local) string {
 			if s.No {
 				return ""

@@ -9,6 +9,7 @@ var maintenanceKeyword = Keyword{
 		{Name: "LIST", Type: TypeList, Optional: true},
 	},
 	Help: "answer requests with status 503, except for the clients that an access list permits",
+	Side: AtClients, Guards: true, Requires: NeedRequestsOrServerState,
 	check: func(s *Statement) *Error {
 		if len(s.Args) == 1 {
 			return &Error{Pos: s.ArgPos(0), What: "maintenance except without a value", Want: "an access list"}

@@ -64,7 +64,7 @@ func (s *Statement) namesPublicFile() bool {
 // refuseOwnFileOnly returns an error if s may not stand in a file that the control port includes.
 func (s *Statement) refuseOwnFileOnly() error {
 	switch {
-	case s.namesPublicFile(), slices.Contains([]string{"track", "track_password_file", "track_run_as", "notify_run_as", "stored_config", "allow_local"}, s.Keyword.Name):
+	case s.namesPublicFile(), s.Keyword.ownFileOnly:
 		return fmt.Errorf("%s: %s can only be set in this node's own file, or on its command line", s.Pos, s.Keyword.Name)
 	case s.namesProgram():
 		return fmt.Errorf("%s: %s can name a program only in this node's own file, or on its command line", s.Pos, s.Keyword.Name)

@@ -53,7 +53,7 @@ func (s *Statement) replacesEarlier() bool {
 // case: the original saves it too, but has the opposite default, so its option always wins over a
 // generated file.
 func (s *Statement) isOverridden(given map[string]*Statement) bool {
-	if !s.Generated || !s.replacesEarlier() || (originalKeywords[s.Keyword.Name] && s.Keyword.Name != "tcp_nodelay") {
+	if !s.Generated || !s.replacesEarlier() || (s.Keyword.saved == asByOriginal && s.Keyword.Name != "tcp_nodelay") {
 		return false
 	}
 	return slices.ContainsFunc(s.SettingNames(), func(name string) bool { return given[subjectOf(s.Service, name)] != nil })

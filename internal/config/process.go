@@ -10,19 +10,22 @@ import (
 
 // processKeywords are settings of this process alone.
 var processKeywords = []Keyword{
-	switchKeyword("ascii", func(l *Local) *bool { return &l.ASCII }, "show the traffic dumps of debug 3 as text instead of hexadecimal"),
+	switchKeyword("ascii", func(l *Local) *bool { return &l.ASCII }, "show the traffic dumps of debug 3 as text instead of hexadecimal").
+		with(Traits{saved: asByOriginal}),
 	switchKeyword("abort_on_error", func(l *Local) *bool { return &l.AbortOnError }, "on an internal error, abort with a stack dump and a core file"),
 	{
 		Name: "debug", Kind: KindLocal,
 		Args:  []Arg{{Name: "LEVEL", Type: TypeInt, Min: minInt, Max: maxInt}},
 		Help:  "how much to log",
+		saved: asByOriginal,
 		set:   func(s *Statement, l *Local) { setIfGiven(s, func(v Value) { l.Debug = v.Int }) },
 		reply: func(_ *Statement, _ *state.View, l *Local) string { return lineInt(l.Debug) },
 	},
 	{
 		Name: "web_stats", Kind: KindLocal, Negatable: true,
-		Args: []Arg{{Name: "FILE", Type: TypePath}},
-		Help: "file for status reports in HTML",
+		Args:  []Arg{{Name: "FILE", Type: TypePath}},
+		Help:  "file for status reports in HTML",
+		saved: asByOriginal,
 		set: func(s *Statement, l *Local) {
 			if s.No {
 				l.WebStats = ""
@@ -80,7 +83,8 @@ func anonymousKeyword() Keyword {
 
 func webAnonymousKeyword() Keyword {
 	k := reloaded(startText("web_anonymous", "LEVEL", TypeEnum, func(l *Local) *string { return &l.WebAnonymous },
-		"level of users of the web port who have no token"))
+		"level of users of the web port who have no token")).
+		with(Traits{Needs: []Need{NeedViewerTokens}})
 	k.Args[0].Among = []string{"none", "read"}
 	k.Negatable = false
 	k.reply = func(_ *Statement, _ *state.View, l *Local) string { return line(cmp.Or(l.WebAnonymous, "read")) }

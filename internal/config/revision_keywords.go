@@ -11,7 +11,8 @@ import (
 )
 
 var storedConfigKeyword = reloaded(atStart(switchKeyword("stored_config", func(l *Local) *bool { return &l.StoredConfig },
-	"the cluster keeps the services and access lists, which penctl apply changes")))
+	"the cluster keeps the services and access lists, which penctl apply changes"))).
+	with(Traits{ownFileOnly: true})
 
 var allowLocalKeyword = reloaded(atStart(Keyword{
 	Name: "allow_local", Kind: KindLocal, Repeatable: true,
@@ -19,7 +20,8 @@ var allowLocalKeyword = reloaded(atStart(Keyword{
 		{Name: "WORD", Type: TypeEnum, Among: []string{"health", "acme_dir", "geoip_db", "acme_dns"}},
 		{Name: "PATH", Type: TypePath},
 	},
-	Help: "let a revision name this program, directory or database of the node",
+	Help:        "let a revision name this program, directory or database of the node",
+	ownFileOnly: true,
 	set: func(s *Statement, l *Local) {
 		if len(s.Args) < 2 {
 			return

@@ -124,22 +124,11 @@ func (s *Statement) Words() (words, comment []string) {
 	return words[:n:n], words[n:]
 }
 
-// hashSpellings maps each keyword whose value is free text to advice on how to write a word that begins
-// with #, which would otherwise start a comment.
-var hashSpellings = map[string]string{
-	"respond": `write \x23 for the #`,
-	"health":  `write \x23 for the #`,
-	"track":   `write \x23 for the #`,
-	"header":  "remove the space before it",
-
-	"health_header": "remove the space before it",
-}
-
 // HashSpelling returns advice on how to write a word that begins with # in the statement's value, or "" if
 // that is no free text.
 func (s *Statement) HashSpelling() string {
 	if at := answerAt(s.ArgTexts(0)); s.Keyword.Name == "route" && at > 0 {
-		return hashSpellings[s.Args[at].Text]
+		return lookup(s.Args[at].Text, InFile).hashSpelling
 	}
-	return hashSpellings[s.Keyword.Name]
+	return s.Keyword.hashSpelling
 }

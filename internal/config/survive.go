@@ -12,7 +12,8 @@ import (
 var transferDrainKeyword = notOriginal(withMaximum(number(state.OptTransferDrain, Arg{Name: "SECONDS", Type: TypeInt, Max: state.MaxTransferDrain},
 	"how long the old holder serves its connections after a planned move; 0: reset them")))
 
-var surviveKeyword = notOriginal(onOff(state.OptSurvive, "keep long TCP connections and UDP flows when the holder fails"))
+var surviveKeyword = notOriginal(onOff(state.OptSurvive, "keep long TCP connections and UDP flows when the holder fails")).
+	with(Traits{Side: AtClients, Needs: []Need{NeedSomethingToSurvive}})
 
 // SurviveObstacle returns why no connection of a service could survive, as words that follow "has no
 // effect"; empty: the settings allow it.

@@ -13,14 +13,28 @@ import (
 // files.
 var tlsKeywords = []Keyword{
 	certificateKeyword(),
-	fileKeyword(state.OptTLSKey, "FILE", "private key in PEM for the first file of ssl_certificate"),
-	fileKeyword(state.OptTLSCAFile, "FILE", "CA certificates for verifying clients and completing the chain"),
-	fileKeyword(state.OptTLSCAPath, "DIR", "directory of CA certificates"),
-	fileKeyword(state.OptTLSCRLFile, "FILE", "lists of revoked client certificates, in PEM or DER"),
+	fileKeyword(state.OptTLSKey, "FILE", "private key in PEM for the first file of ssl_certificate").
+		with(Traits{
+			Side: AtListener, Guards: true, Needs: []Need{NeedCertificateFile}, Prepares: true, NeedsMachine: true,
+			WayToHaveBoth: "put each key beside its certificate, such as a.key for a.crt",
+		}),
+	fileKeyword(state.OptTLSCAFile, "FILE", "CA certificates for verifying clients and completing the chain").
+		with(Traits{
+			Side: AtHandshake, Guards: true, Needs: []Need{NeedTLSOnTheWay, NeedUseOfCAs}, NeedsMachine: true,
+			WayToHaveBoth: "join both files into one",
+		}),
+	fileKeyword(state.OptTLSCAPath, "DIR", "directory of CA certificates").
+		with(Traits{Side: AtHandshake, Guards: true, Needs: []Need{NeedTLSOnTheWay, NeedUseOfCAs}, NeedsMachine: true}),
+	fileKeyword(state.OptTLSCRLFile, "FILE", "lists of revoked client certificates, in PEM or DER").
+		with(Traits{
+			Side: AtHandshake, Guards: true, Needs: []Need{NeedTLSOnTheWay, NeedClientCertificates}, NeedsMachine: true,
+			WayToHaveBoth: "join both files into one, in PEM",
+		}),
 	{
 		Name: "ssl_client_certificate", Kind: KindReplicated, PerService: true, NotOriginal: true,
 		Args: []Arg{{Name: "WHETHER", Type: TypeEnum, Among: clientCertificates}},
 		Help: "whether clients must present a certificate",
+		Side: AtHandshake, Guards: true, Needs: []Need{NeedTLSOnTheWay},
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			return enumOps(s, state.OptTLSClient, clientCertificates), nil
 		},
@@ -32,6 +46,7 @@ var tlsKeywords = []Keyword{
 		Name: "ssl_ciphers", Kind: KindReplicated, PerService: true, BareAllowed: true,
 		Args: []Arg{{Name: "LIST", Type: TypeText, Optional: true, public: true}},
 		Help: "TLS 1.2 ciphers, by their OpenSSL names",
+		Side: AtListener, Guards: true, Needs: []Need{NeedTLS}, WayToHaveBoth: "join both lists with a colon",
 		ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 			list := ""
 			if len(s.Args) > 0 {
@@ -44,6 +59,7 @@ var tlsKeywords = []Keyword{
 		Name: "ssl_option", Kind: KindReplicated, Negatable: true, PerService: true,
 		Args: []Arg{{Name: "WORD", Type: TypeText, public: true}},
 		Help: "turn off a TLS version, with no_tlsv1.2 or no_tlsv1.3",
+		Side: AtListener, Guards: true, Needs: []Need{NeedTLS},
 		check: func(s *Statement) *Error {
 			if s.No || len(s.Args) == 0 || slices.Contains(tlsOptions, s.Args[0].Text) {
 				return nil
@@ -66,13 +82,16 @@ var tlsKeywords = []Keyword{
 			return ""
 		},
 	},
-	inOriginal(fileKeyword(state.OptTLSOCSP, "FILE", "OCSP response (DER) to staple to the certificate")),
-	inOriginal(fileKeyword(state.OptTLSSNIPath, "DIR", "directory of certificates by name: NAME.crt, NAME.key")),
+	inOriginal(fileKeyword(state.OptTLSOCSP, "FILE", "OCSP response (DER) to staple to the certificate")).
+		with(Traits{Side: AtListener, Guards: true, Needs: []Need{NeedCertificateFile}}),
+	inOriginal(fileKeyword(state.OptTLSSNIPath, "DIR", "directory of certificates by name: NAME.crt, NAME.key")).
+		with(Traits{Side: AtListener, Guards: true, Needs: []Need{NeedTLS}, NeedsMachine: true}),
 	alpnKeyword(),
 }
 
 func certificateKeyword() Keyword {
-	k := fileKeyword(state.OptTLSCertificate, "FILE|DIR ...", "use TLS to clients, with these PEM certificates and their chains")
+	k := fileKeyword(state.OptTLSCertificate, "FILE|DIR ...", "use TLS to clients, with these PEM certificates and their chains").
+		with(Traits{Side: AtListener, Guards: true, NeedsMachine: true, WayToHaveBoth: "name all files in one line"})
 	k.Args[0].list = true
 	k.ops = func(s *Statement, _ *environment) ([]state.Op, error) {
 		if s.AsksValue() {
@@ -92,7 +111,8 @@ func certificateKeyword() Keyword {
 const maxProtocolName = 255
 
 func alpnKeyword() Keyword {
-	k := textKeyword(state.OptALPN, Arg{Name: "LIST", Type: TypeText, public: true}, "protocols that TLS clients may choose, preferred first")
+	k := textKeyword(state.OptALPN, Arg{Name: "LIST", Type: TypeText, public: true}, "protocols that TLS clients may choose, preferred first").
+		with(Traits{Side: AtListener, Guards: true, Needs: []Need{NeedTLSOrHTTP}, WayToHaveBoth: "join both lists with a comma"})
 	k.check = func(s *Statement) *Error {
 		for _, list := range s.ArgTexts(0) {
 			for name := range strings.SplitSeq(list, ",") {

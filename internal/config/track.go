@@ -95,8 +95,9 @@ const trackForm = "[HOST:]PORT CHECK ...|exec FILE [ARG ...]|link NAME"
 var trackKeywords = []Keyword{
 	asClusterKeyword(Keyword{
 		Name: "track", Repeatable: true, Reloaded: true,
-		Args:   []Arg{{Name: trackForm, Type: TypeWords}},
-		Help:   "check that a node must pass to hold the virtual addresses; each line adds one",
+		Args:        []Arg{{Name: trackForm, Type: TypeWords}},
+		Help:        "check that a node must pass to hold the virtual addresses; each line adds one",
+		ownFileOnly: true, hashSpelling: escapeHash,
 		public: publicTrack,
 		check:  checkTrack,
 		set: func(s *Statement, l *Local) {
@@ -111,11 +112,16 @@ var trackKeywords = []Keyword{
 			return text
 		},
 	}),
-	trackTime("track_interval", "time between two runs of a tracked check; fractions are allowed", func(t *Tracking) *time.Duration { return &t.Interval }),
-	trackTime("track_fast_interval", "time between two runs while a tracked check is about to go down or up", func(t *Tracking) *time.Duration { return &t.FastInterval }),
-	trackTime("track_timeout", "how long a tracked check may take; fractions are allowed", func(t *Tracking) *time.Duration { return &t.Timeout }),
-	trackCount("track_rise", "successful runs in a row after which a tracked check is up", func(t *Tracking) *int { return &t.Rise }),
-	trackCount("track_fall", "failed runs in a row after which a tracked check is down", func(t *Tracking) *int { return &t.Fall }),
+	trackTime("track_interval", "time between two runs of a tracked check; fractions are allowed", func(t *Tracking) *time.Duration { return &t.Interval }).
+		with(Traits{Needs: []Need{NeedTrack}, unitFrom: 100}),
+	trackTime("track_fast_interval", "time between two runs while a tracked check is about to go down or up", func(t *Tracking) *time.Duration { return &t.FastInterval }).
+		with(Traits{Needs: []Need{NeedTrack}, unitFrom: 100}),
+	trackTime("track_timeout", "how long a tracked check may take; fractions are allowed", func(t *Tracking) *time.Duration { return &t.Timeout }).
+		with(Traits{Needs: []Need{NeedTrack}, unitFrom: 100}),
+	trackCount("track_rise", "successful runs in a row after which a tracked check is up", func(t *Tracking) *int { return &t.Rise }).
+		with(Traits{Needs: []Need{NeedTrack}}),
+	trackCount("track_fall", "failed runs in a row after which a tracked check is down", func(t *Tracking) *int { return &t.Fall }).
+		with(Traits{Needs: []Need{NeedTrack}}),
 	trackSetting("track_all_down", Arg{Name: "HOW", Type: TypeEnum, Among: []string{"release", "serve"}},
 		"what happens to the virtual addresses when no node passes its tracked checks",
 		func(s *Statement, t *Tracking) { t.Serve = s.Args[0].Text == "serve" },
@@ -124,7 +130,8 @@ var trackKeywords = []Keyword{
 				return "serve"
 			}
 			return "release"
-		}),
+		}).
+		with(Traits{Needs: []Need{NeedTrack}}),
 	trackSetting("track_expect", Arg{Name: "NODES", Type: TypeEnum, Among: []string{"all", "one"}},
 		"how many nodes pass their tracked checks when all is well",
 		func(s *Statement, t *Tracking) { t.ExpectOne = s.Args[0].Text == "one" },
@@ -133,14 +140,19 @@ var trackKeywords = []Keyword{
 				return "one"
 			}
 			return "all"
-		}),
+		}).
+		with(Traits{Needs: []Need{NeedTrack}}),
 	trackSetting("track_host", Arg{Name: "NAME", Type: TypeHost}, "host name for tracked HTTP and TLS checks; the certificate must be valid for it",
-		func(s *Statement, t *Tracking) { t.Host = s.Args[0].Text }, func(t *Tracking) string { return t.Host }),
+		func(s *Statement, t *Tracking) { t.Host = s.Args[0].Text }, func(t *Tracking) string { return t.Host }).
+		with(Traits{Needs: []Need{NeedTrack}}),
 	trackSetting("track_user", Arg{Name: "NAME", Type: TypeText}, "user that tracked mysql, postgres and redis checks log in as",
-		func(s *Statement, t *Tracking) { t.User = s.Args[0].Text }, func(t *Tracking) string { return t.User }),
+		func(s *Statement, t *Tracking) { t.User = s.Args[0].Text }, func(t *Tracking) string { return t.User }).
+		with(Traits{Needs: []Need{NeedTrack, NeedTrackedLogin}}),
 	trackSetting("track_password_file", Arg{Name: "FILE", Type: TypePath}, "file with the password that tracked mysql, postgres and redis checks log in with",
-		func(s *Statement, t *Tracking) { t.PasswordFile = s.file() }, func(t *Tracking) string { return t.PasswordFile }),
-	reloaded(runAsKeyword("track_run_as", "the programs of track exec", func(l *Local) *string { return &l.Tracking.RunAs })),
+		func(s *Statement, t *Tracking) { t.PasswordFile = s.file() }, func(t *Tracking) string { return t.PasswordFile }).
+		with(Traits{Needs: []Need{NeedTrack, NeedTrackedLogin}, keepsRelativePath: true, ownFileOnly: true}),
+	reloaded(runAsKeyword("track_run_as", "the programs of track exec", func(l *Local) *string { return &l.Tracking.RunAs })).
+		with(Traits{Needs: []Need{NeedTrack, NeedTrackedProgram}, ownFileOnly: true}),
 }
 
 // trackSetting builds a keyword with one value for all `track` lines.

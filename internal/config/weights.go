@@ -12,6 +12,7 @@ var weightedRoundRobinKeyword = Keyword{
 	Name: "weighted_roundrobin", Kind: KindReplicated, Negatable: true, BareAllowed: true, PerService: true, NotOriginal: true,
 	Args: []Arg{{Name: "sticky", Type: TypeEnum, Among: []string{"sticky"}, Optional: true}},
 	Help: "choose servers in turn, in proportion to their weights",
+	Side: AtServers,
 	ops: func(s *Statement, _ *environment) ([]state.Op, error) {
 		mode := state.WeightedOn
 		switch {

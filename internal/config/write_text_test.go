@@ -415,7 +415,7 @@ func TestEveryOptionIsWritten(t *testing.T) {
 			continue
 		}
 		if !slices.ContainsFunc(lines, func(l settingLine) bool { return strings.TrimPrefix(l.subject, s.Name+"/") == o.String() }) {
-			t.Errorf("write has no line for %v: add it to extensionOptions", o)
+			t.Errorf("write has no line for %v", o)
 		}
 	}
 }

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"pen/internal/config"
-	"pen/internal/config/checks"
 	"pen/test/lib/poll"
 	"pen/test/lib/rig"
 	"pen/test/lib/tier"
@@ -244,7 +243,7 @@ func TestEveryRestrictingKeywordIsTried(t *testing.T) {
 		isTried := slices.ContainsFunc(restrictions, func(r restriction) bool {
 			return slices.Contains(strings.Fields(strings.ReplaceAll(r.lines, ";", "")), k.Name)
 		})
-		if checks.Guards(&config.Statement{Keyword: k}) && !isTried && !slices.Contains(refusesNobody, k.Name) {
+		if k.Guards && !isTried && !slices.Contains(refusesNobody, k.Name) {
 			t.Errorf("%s has no row in restrictions", k.Name)
 		}
 	}

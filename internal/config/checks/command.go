@@ -58,21 +58,6 @@ func examineState(v *state.View, local *config.Local, statements []config.Statem
 	return c
 }
 
-// preparations are the keywords whose only safe place is before the command that makes them act.
-var preparations = []string{
-	// A certificate cannot be loaded without its key.
-	"ssl_key",
-	// A check that lacks these takes all servers out, or admits two primaries.
-	"health_all_down", "health_database", "health_header", "health_host", "health_password_file", "health_port",
-	"health_timeout", "health_user", "single_primary",
-	// The defaults of these may refuse, or break, the clients that the service has.
-	"client_exempt_acl", "client_prefix", "cookie_attributes", "http_connect", "http_forwarded", "http_reuse", "on_down_after",
-	// The first order of a certificate uses these.
-	"acme_dns_delay", "acme_dns_domains",
-	// A service gets its servers before `no route *` gives it clients.
-	"discover", "emergency", "server",
-}
-
 // prepares reports whether a command may come before the one that makes it act. Commands come one at a
 // time, so the safe order sets a service up before it gets clients.
 func prepares(s *config.Statement, c *checkRun) bool {
@@ -83,7 +68,7 @@ func prepares(s *config.Statement, c *checkRun) bool {
 	if isCAKeyword(s.Keyword.Name) && c.behindTLS[s.Service] {
 		return true // ssl_client_certificate is refused without the CAs
 	}
-	return slices.Contains(preparations, s.Keyword.Name) || (s.Keyword.PerService && len(own.listeners()) == 0)
+	return s.Keyword.Prepares || (s.Keyword.PerService && len(own.listeners()) == 0)
 }
 
 // addsHiddenPermit reports whether a command appends a permit that cannot match to a list in use.
@@ -123,17 +108,17 @@ func sideEffects(s *config.Statement, last, now *checkRun) (all config.Report) {
 			if isOwn || !k.PerService || config.HasImpliedLine(k.Name) || !after.isSet() {
 				continue
 			}
-			why := after.whyIdleForClients()
+			why := after.whyIdleForClients(k)
 			before := setting{config.ServiceOrEmpty(last.View, service.Name), k.Name, last}
-			if why == "" || !before.isSet() || before.whyIdleForClients() != "" {
+			if why == "" || !before.isSet() || before.whyIdleForClients(k) != "" {
 				continue
 			}
-			if len(before.listeners()) == 0 && after.actsElsewhere() { // as a line of `defaults` may
+			if len(before.listeners()) == 0 && after.actsElsewhere(k) { // as a line of `defaults` may
 				continue
 			}
 			// A target's CAs cannot be removed before its ssl_client_certificate.
 			isLeftOver := isCAKeyword(k.Name) && s.Keyword.Name == "ssl_client_certificate" && service.Name == s.Service
-			strict := declarations[k.Name].guards && k.Name != "ssl_key" && !isLeftOver
+			strict := k.Guards && k.Name != "ssl_key" && !isLeftOver
 			what := "after this command, " + config.InService(service.Name, k.Name+" "+why)
 			if strict {
 				what += "; remove that setting first, or change both in a file"
@@ -151,19 +136,17 @@ func (s *setting) isSet() bool {
 }
 
 // whyIdleForClients is whyIdle, but "" in a service that no client reaches.
-func (s *setting) whyIdleForClients() string {
-	d := declarations[s.word]
-	if len(s.listeners()) == 0 || s.isRepeated(&d) {
+func (s *setting) whyIdleForClients(k *config.Keyword) string {
+	if len(s.listeners()) == 0 || s.isRepeated(k) {
 		return ""
 	}
-	return s.whyIdle(&d)
+	return s.whyIdle(k)
 }
 
 // actsElsewhere reports whether the setting has the same value, and an effect, in another service.
-func (s *setting) actsElsewhere() bool {
-	d := declarations[s.word]
+func (s *setting) actsElsewhere(k *config.Keyword) bool {
 	return slices.ContainsFunc(s.all.View.Services, func(other *state.Service) bool {
-		return s.isSameIn([]*state.Service{other}) && (&setting{other, s.word, s.all}).whyIdle(&d) == ""
+		return s.isSameIn([]*state.Service{other}) && (&setting{other, s.word, s.all}).whyIdle(k) == ""
 	})
 }
 

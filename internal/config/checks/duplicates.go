@@ -84,7 +84,7 @@ func (c *checkRun) duplicate(at settingKey, before, now assignment) bool {
 	case at.word == "listen":
 		text += ": " + howToListenTwice(before.line, now.line, config.ServiceOrEmpty(c.View, at.service).TLS.Enabled())
 	default:
-		text += ": " + cmp.Or(waysToHaveBoth[at.word], "keep one")
+		text += ": " + cmp.Or(now.line.Keyword.WayToHaveBoth, "keep one")
 	}
 	strict := sameFile && (guards || !now.line.Generated) // a line may be meant to override an included or saved one
 	c.findings = append(c.findings, c.finding(strict, now.Pos, config.InService(at.service, text)))
@@ -107,24 +107,6 @@ func howToListenTwice(one, other *config.Statement, hasTLS bool) string {
 	return "another listener is a service of its own, see `service`"
 }
 
-// waysToHaveBoth maps a keyword to advice on how to combine two of its lines.
-var waysToHaveBoth = map[string]string{
-	"peers":               "name all nodes in one line",
-	"gateway":             "name all gateways in one line",
-	"client_acl":          "put the entries of both lists into one, with the deny entries first",
-	"proxy_in":            "put the entries of both lists into one",
-	"client_from":         "keep one header, and put all proxies into its list",
-	"request_rate":        "write the second limit as `path / request_rate N/SECONDS`",
-	"acme":                "write all names in one line",
-	"ssl_certificate":     "name all files in one line",
-	"ssl_key":             "put each key beside its certificate, such as a.key for a.crt",
-	"ssl_alpn":            "join both lists with a comma",
-	"ssl_ciphers":         "join both lists with a colon",
-	"ssl_ca_file":         "join both files into one",
-	"ssl_crl_file":        "join both files into one, in PEM",
-	"ssl_servers_ca_file": "join both files into one",
-}
-
 // cancelsGuard reports whether the line before sets up access control or TLS, and the later line now
 // replaces that with another value. It compares their operations rather than their texts, since the
 // meaning of a relative path depends on its file.
@@ -133,7 +115,7 @@ func (c *checkRun) cancelsGuard(before, now *config.Statement) bool {
 		to := c.View.Target(now.Route())
 		return to != nil && before.Route().To != to.Name && c.routeRestrictsMore(before.Route(), to)
 	}
-	if !declarations[before.Keyword.Name].guards {
+	if !before.Keyword.Guards {
 		return false
 	}
 	old := c.setsOf(before)

@@ -10,38 +10,8 @@ import (
 	"pen/state"
 )
 
-// A line is idle if it has no effect where it stands. needs.go declares the preconditions
-// ("needs") of each keyword, and this file reports the lines whose preconditions are not met.
-
-// A declaration says what a keyword needs in order to act.
-type declaration struct {
-	side  side
-	needs []need
-
-	// awaits is a need that the next server or command, or another node, may meet. It only causes a warning.
-	awaits need
-
-	// guards is set for keywords that refuse clients or encrypt. A command must not leave them idle.
-	guards bool
-
-	// requires are the needs without which the setting is always an error, even if it comes from
-	// `defaults` or from a command.
-	requires []need
-}
-
-// Guards reports whether the statement is about access control or TLS.
-func Guards(s *config.Statement) bool { return declarations[s.Keyword.Name].guards }
-
-// A side is the stage between listener and server at which a setting takes effect.
-type side uint8
-
-const (
-	anywhere    side = iota // the setting is not about the clients of a service
-	atListener              // before a route is taken
-	atHandshake             // in the listener, or in the target that the client's server name leads to
-	atClients               // both for the listener's clients and for routed ones
-	atServers               // after the last route
-)
+// A line is idle if it has no effect where it stands. Each keyword declares its preconditions in its
+// config.Traits, needs.go tests them, and this file reports the lines whose preconditions are not met.
 
 // A setting is a keyword in a service.
 type setting struct {
@@ -59,7 +29,7 @@ var keywords = sync.OnceValue(config.Keywords)
 var optionsByKeyword = sync.OnceValue(func() map[string][]state.Option {
 	all := map[string][]state.Option{}
 	for _, o := range state.Options() {
-		word, _, _ := strings.Cut(o.String(), " ")
+		word := config.KeywordOf(o).Name
 		all[word] = append(all[word], o)
 	}
 	for _, k := range keywords() {
@@ -167,33 +137,33 @@ func (s *setting) isParked() bool {
 
 // isRepeated reports whether the setting is on the wrong side of a route, but the services on the right
 // side have the same value, so that it applies to the clients anyway.
-func (s *setting) isRepeated(d *declaration) bool {
-	if d.side == atHandshake {
+func (s *setting) isRepeated(k *config.Keyword) bool {
+	if k.Side == config.AtHandshake {
 		asksNobody := func(from *state.Service) bool { return !from.TLS.AsksClients() }
 		return s.Listen.Text == "" && s.isSameIn(s.entries()) && !slices.ContainsFunc(s.entries(), asksNobody)
 	}
-	return (d.side == atListener && s.Listen.Text == "" && s.isSameIn(s.entries())) ||
-		(d.side == atServers && !s.forwards() && s.isSameIn(s.targets()))
+	return (k.Side == config.AtListener && s.Listen.Text == "" && s.isSameIn(s.entries())) ||
+		(k.Side == config.AtServers && !s.forwards() && s.isSameIn(s.targets()))
 }
 
 // whyIdle returns why the setting has no effect, as the part of the message that follows the keyword.
 // It returns "" if the setting has an effect.
-func (s *setting) whyIdle(d *declaration) string {
-	why := s.whyMisplaced(d)
-	if why == "" && d.awaits != nil {
-		return d.awaits(s)
+func (s *setting) whyIdle(k *config.Keyword) string {
+	if why := s.whyMisplaced(k); why != "" {
+		return why
 	}
-	return why
+	return s.lacks(k.Awaits)
 }
 
 // whyMisplaced is whyIdle without what the setting awaits.
-func (s *setting) whyMisplaced(d *declaration) string {
-	for _, unmet := range slices.Concat([]need{onItsSide(d.side), itsEngine}, d.needs) {
-		if why := unmet(s); why != "" {
-			return why
-		}
+func (s *setting) whyMisplaced(k *config.Keyword) string {
+	if why := onItsSide(k.Side)(s); why != "" {
+		return why
 	}
-	return ""
+	if why := itsEngine(s); why != "" {
+		return why
+	}
+	return s.lacks(k.Needs...)
 }
 
 // belongsIn returns a message suffix that names the services in which a line would take effect.
@@ -214,16 +184,13 @@ func belongsIn(services []*state.Service) string {
 	return ": it belongs in the services " + textfmt.And(names)
 }
 
-// required reports an error for each setting of a service whose declaration.requires are not met. It
+// required reports an error for each setting of a service that lacks what its keyword requires. It
 // does not look at statements, so it also covers settings made by commands.
 func (c *checkRun) required(service *state.Service) {
 	for _, k := range keywords() {
-		for _, unmet := range declarations[k.Name].requires {
-			s := setting{service, k.Name, c}
-			if why := unmet(&s); why != "" && s.isOn() {
-				c.errorf(position{s.Name, s.word, 0}, "%s %s", s.word, why)
-				break
-			}
+		s := setting{service, k.Name, c}
+		if why := s.lacks(k.Requires); why != "" && s.isOn() {
+			c.errorf(position{s.Name, s.word, 0}, "%s %s", s.word, why)
 		}
 	}
 }
@@ -242,7 +209,7 @@ type idleKind uint8
 const (
 	idleSpare    idleKind = iota // a warning: no client misses the line
 	idleFault                    // a strict finding
-	idleAwaiting                 // a warning, see declaration.awaits
+	idleAwaiting                 // a warning, see config.Traits.Awaits
 )
 
 // lineKey identifies all copies of one line. Copies come from `defaults`, and from `write`, which saves
@@ -300,7 +267,7 @@ func findLinesInForce(statements []config.Statement) (all []*config.Statement) {
 	index := map[position]int{}
 	for i := range statements {
 		s := &statements[i]
-		if d := declarations[s.Keyword.Name]; (d.side == anywhere && len(d.needs) == 0) || s.AsksValue() {
+		if k := s.Keyword; (k.Side == config.Anywhere && len(k.Needs) == 0) || s.AsksValue() {
 			continue
 		}
 		if s.WhyIgnored() != "" {
@@ -318,14 +285,14 @@ func findLinesInForce(statements []config.Statement) (all []*config.Statement) {
 // judge returns the verdict on a statement in its own service. It returns nil if the service is gone,
 // the setting is off or repeated on the right side of a route, or the line is a route of `defaults`.
 func (c *checkRun) judge(line *config.Statement) *verdict {
-	s, d := setting{c.View.Service(line.Service), line.Keyword.Name, c}, declarations[line.Keyword.Name]
+	s := setting{c.View.Service(line.Service), line.Keyword.Name, c}
 	if !line.Keyword.PerService {
 		s.Service = config.ServiceOrEmpty(c.View, state.DefaultService)
 	}
-	if s.Service == nil || !s.isOn() || s.isRepeated(&d) || line.IsDefaultRoute() {
+	if s.Service == nil || !s.isOn() || s.isRepeated(line.Keyword) || line.IsDefaultRoute() {
 		return nil
 	}
-	v := &verdict{line, s.whyIdle(&d), idleFault}
+	v := &verdict{line, s.whyIdle(line.Keyword), idleFault}
 	if v.why == "" {
 		return v
 	}
@@ -335,9 +302,9 @@ func (c *checkRun) judge(line *config.Statement) *verdict {
 			c.ineffective[position{at.service, spelled, 0}] = true
 		}
 	}
-	guards := Guards(line) || (s.word == "route" && c.routeRestrictsMore(line.Route(), s.Service))
+	guards := line.Keyword.Guards || (s.word == "route" && c.routeRestrictsMore(line.Route(), s.Service))
 	switch {
-	case s.whyMisplaced(&d) == "":
+	case s.whyMisplaced(line.Keyword) == "":
 		v.kind = idleAwaiting
 	case s.isParked(), line.Generated && !guards: // `write` also saves what a command has left idle
 		v.kind = idleSpare
@@ -350,10 +317,10 @@ func (c *checkRun) restrictsMore(to, other *state.Service) bool {
 	if to == nil {
 		return false
 	}
-	for word, d := range declarations {
-		if s := (setting{to, word, c}); d.guards &&
-			d.side == atClients &&
-			word != "divert" && // it does not apply to routed clients
+	for _, k := range keywords() {
+		if s := (setting{to, k.Name, c}); k.Guards &&
+			k.Side == config.AtClients &&
+			k.Name != "divert" && // it does not apply to routed clients
 			s.isOn() &&
 			!s.isSameIn([]*state.Service{other}) {
 			return true

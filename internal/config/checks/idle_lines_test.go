@@ -41,23 +41,6 @@ func TestOptionsThatTheEngineIgnoresAreReported(t *testing.T) {
 	}
 }
 
-func TestEverySettingDeclaresWhatItNeeds(t *testing.T) {
-	for _, k := range keywords() {
-		isSetting := k.Contexts&config.InFile != 0 && (k.Kind == config.KindReplicated || k.Kind == config.KindLocal)
-		if _, declared := declarations[k.Name]; isSetting && !declared {
-			t.Errorf("%s has no declaration in needs.go", k.Name)
-		}
-		if d := declarations[k.Name]; isSetting && k.Name != "listen" && k.Name != "http_errors" && k.PerService != (d.side != anywhere) {
-			t.Errorf("%s: a keyword has a side if, and only if, it is about a service", k.Name)
-		}
-	}
-	for word := range declarations {
-		if config.Lookup(word) == nil {
-			t.Errorf("%s is declared, and is no keyword", word)
-		}
-	}
-}
-
 // findingsOf returns the report on a file whose lines are separated by "; ".
 func findingsOf(t *testing.T, c Checker, text string) (all []string, r config.Report) {
 	t.Helper()

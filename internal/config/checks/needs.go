@@ -3,131 +3,103 @@ package checks
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"pen/internal/config"
 	"pen/internal/health"
 	"pen/state"
 )
 
-// declarations hold the preconditions of each setting; see idle_lines.go. Every keyword that is a
-// setting has an entry.
-var declarations = byKeyword(map[string]declaration{
-	// At the listener.
-	"accept_max backlog dsr_if dummy route tarpit_acl udp_dns": {side: atListener},
-	"serve_standby":  {side: atListener, needs: []need{withHolder, withStandbyListener}},
-	"http_forwarded": {side: atListener, needs: []need{withOwnHTTP}},
-	"acme_dir":       {side: atListener, needs: []need{withOwnHTTP}},
-	"divert":         {side: atClients, guards: true, needs: []need{withOwnServers}}, // checkRun.diverts refuses it without listen
-	"proxy_in":       {side: atListener, guards: true},
-	"client_from": {
-		side: atListener, guards: true, needs: []need{withAddresses},
-		requires: []need{fails("needs http; without it, use proxy_in", func(s *setting) bool { return s.Listen.Text != "" && lacksRequests(s) })},
-	},
+// A need is the condition behind a config.Need. It returns "" if it is met, and otherwise the part of the
+// message that follows the keyword.
+type need func(*setting) string
 
-	// TLS to clients.
-	"acme ssl_certificate":                {side: atListener, guards: true},
-	"ssl_key ssl_ocsp_response":           {side: atListener, guards: true, needs: []need{withCertificateFile}},
-	"ssl_alpn":                            {side: atListener, guards: true, needs: []need{withTLSOrHTTP}},
-	"ssl_ciphers ssl_option ssl_sni_path": {side: atListener, guards: true, needs: []need{withTLS}},
+// needs has the condition of each need that a keyword can declare.
+var needs = map[config.Need]need{
+	config.NeedOwnHTTP:       with("http", func(s *setting) bool { return s.HTTP.Heads }),
+	config.NeedHTTP:          with("http", hasHTTP),
+	config.NeedHTTPForCookie: with("http", func(s *setting) bool { return s.HTTP.Cookie == "" || hasHTTP(s) }),
+	config.NeedHTTPLog: with("http_log", func(s *setting) bool {
+		return slices.ContainsFunc(slices.Concat(s.entries(), s.all.View.Reachable(s.Service)), func(o *state.Service) bool {
+			return o.HTTP.Log
+		})
+	}),
+	config.NeedCookie: with("cookie", func(s *setting) bool { return s.HTTP.Cookie != "" }),
+	config.NeedSite:   withASite,
 
-	// Client certificates.
-	"ssl_client_certificate":  {side: atHandshake, guards: true, needs: []need{withTLSOnTheWay}},
-	"ssl_ca_file ssl_ca_path": {side: atHandshake, guards: true, needs: []need{withTLSOnTheWay, withChainOrClients}},
-	"ssl_crl_file":            {side: atHandshake, guards: true, needs: []need{withTLSOnTheWay, withClientCertificates}},
+	config.NeedRequests:              fails("needs http", lacksRequests),
+	config.NeedRequestsOrClientRate:  fails("needs http; without it, use client_rate", lacksRequests),
+	config.NeedRequestsOrProxyIn:     fails("needs http; without it, use proxy_in", func(s *setting) bool { return s.Listen.Text != "" && lacksRequests(s) }),
+	config.NeedRequestsOrServerState: fails("needs http; without it, set the servers to state maint", maintenanceLacksRequests),
+	config.NeedRequestsForKey:        fails("hash needs http to find a key", func(s *setting) bool { return s.HashesKey() && lacksRequests(s) }),
+	config.NeedRequestsToRedirect:    fails("needs http", redirectLacksRequests),
 
-	// For each client, wherever it has arrived.
-	"abuse conn_max http protocol tcp_nodelay": {side: atClients},
-	"survive":                         {side: atClients, needs: []need{withSomethingToSurvive}},
-	"client_conn_max client_rate":     {side: atClients, guards: true, needs: []need{withAddresses, withConnections}},
-	"client_acl":                      {side: atClients, guards: true, needs: []need{withAddresses}},
-	"client_exempt_acl client_prefix": {side: atClients, needs: []need{withClientLimits}},
-	"idle_timeout":                    {side: atClients, needs: []need{withOwnClients}},
-	"server discover emergency":       {side: atClients, needs: []need{withClientsLeft}},
+	config.NeedTLS:                withTLS,
+	config.NeedTLSOrHTTP:          with("ssl_certificate", func(s *setting) bool { return s.TLS.Enabled() || s.HTTP.Heads }),
+	config.NeedTLSOnTheWay:        withTLSOnTheWay,
+	config.NeedCertificateFile:    with("ssl_certificate", func(s *setting) bool { return s.TLS.Certificate != "" }),
+	config.NeedClientCertificates: with("ssl_client_certificate", func(s *setting) bool { return s.TLS.Client != state.ClientCertificateOff }),
+	config.NeedUseOfCAs:           withChainOrClients,
+	config.NeedServerTLS:          with("ssl_servers", func(s *setting) bool { return s.ServerTLS.Mode != state.ServerTLSOff }),
+	config.NeedVerifiedServers:    with("ssl_servers verify", func(s *setting) bool { return s.ServerTLS.Mode == state.ServerTLSVerify }),
 
-	// For each request.
-	"compress error_page response_timeout": {side: atClients, needs: []need{withHTTP}},
-	"http_connect":                         {side: atServers, needs: []need{withHTTP}},
-	"http_log":                             {side: atClients, needs: []need{withHTTP, withLogOfOnlyNode}, awaits: withAccessLog},
-	"http_log_fields":                      {side: atClients, needs: []need{withHTTPLog}},
-	"respond":                              {side: atClients, requires: []need{fails("needs http", lacksRequests)}},
-	"header":                               {side: atClients, requires: []need{fails("needs http", lacksRequests)}},
-	"redirect":                             {side: atClients, requires: []need{fails("needs http", redirectLacksRequests)}},
-	"auth path":                            {side: atClients, guards: true, needs: []need{withASite}}, // checkRun.restrictions checks the needs of each line
-	"body_max":                             {side: atClients, guards: true, requires: []need{fails("needs http", lacksRequests)}},
-	"maintenance": {
-		side: atClients, guards: true,
-		requires: []need{fails("needs http; without it, set the servers to state maint", maintenanceLacksRequests)},
-	},
-	"request_rate": {
-		side: atClients, guards: true, needs: []need{withAddresses},
-		requires: []need{fails("needs http; without it, use client_rate", lacksRequests)},
-	},
+	config.NeedClientAddresses: withAddresses,
+	config.NeedClientLimits:    with("client_conn_max and client_rate", func(s *setting) bool { return s.ClientLimits.Any() || s.LimitsRequests() }),
+	config.NeedConnections: fails("has no effect in a service that only answers routed requests: use request_rate", func(s *setting) bool {
+		return s.Listen.Text == "" && s.HTTP.AnswersAll()
+	}),
+	config.NeedClientsLeft: withClientsLeft,
+	config.NeedOwnClients:  withOwnClients,
+	config.NeedOwnServers:  withOwnServers,
 
-	// The choice of a server, and the connection to it.
-	"balance": {
-		side:     atServers,
-		requires: []need{fails("hash needs http to find a key", func(s *setting) bool { return s.HashesKey() && lacksRequests(s) })},
-	},
-	"hash leastconn prio roundrobin weight weighted_roundrobin":           {side: atServers},
-	"blacklist clients_max follow retries slow_start stubborn tracking":   {side: atServers},
-	"idlers keepalive pending_max proxy_out source tcp_fastclose timeout": {side: atServers},
-	"health":            {side: atServers},
-	"on_down":           {side: atServers, needs: []need{withHealthForReset}},
-	"transparent":       {side: atServers, needs: []need{withoutSource}},
-	"sticky cookie":     {side: atServers, needs: []need{withHTTPForCookie}},
-	"cookie_attributes": {side: atServers, needs: []need{withCookie}},
-	"http_reuse":        {side: atServers, needs: []need{withHTTP}},
-	"queue":             {side: atServers, awaits: withServerLimit},
-	"queue_timeout":     {side: atServers, needs: []need{withQueue}},
-	"resolve":           {side: atServers, awaits: withHostNames},
-	"discover_keep":     {side: atServers, awaits: withDiscovery},
-	"on_down_after":     {side: atServers, needs: []need{withOnDown}},
+	config.NeedDiscovery:   with("discover", func(s *setting) bool { return len(s.Discoveries) > 0 }),
+	config.NeedHostNames:   fails("has no effect: no server is given by a name", func(s *setting) bool { return !hasHostNames(s.Service) }),
+	config.NeedNoSource:    withoutSource,
+	config.NeedOnDown:      with("on_down close or reset", func(s *setting) bool { return s.OnDown != state.OnDownKeep }),
+	config.NeedQueue:       with("queue", func(s *setting) bool { return s.Queue.Places > 0 }),
+	config.NeedServerLimit: fails("has no effect: no server has a max, so none is ever full", func(s *setting) bool { return !hasServerLimit(s.Service) }),
 
-	// TLS to servers.
-	"ssl_servers":         {side: atServers, guards: true, needs: []need{withClientsLeft}},
-	"ssl_servers_name":    {side: atServers, guards: true, needs: []need{withServerTLS}},
-	"ssl_servers_ca_file": {side: atServers, guards: true, needs: []need{withServerTLS, withVerifiedServers}},
+	config.NeedHealth:           with("health", func(s *setting) bool { return config.HealthCheckOf(s.Service) != nil }),
+	config.NeedCheckWithHost:    withCheck("http", "https", "tls"),
+	config.NeedHTTPCheck:        withCheck("http", "https"),
+	config.NeedPostgresCheck:    withCheck("postgres"),
+	config.NeedLogin:            with("health mysql, postgres or redis", func(s *setting) bool { return config.HealthCheckOf(s.Service).LogsIn() }),
+	config.NeedPasswordForRedis: with("health_password_file", func(s *setting) bool { return checkName(s.Service) != "redis" || s.Health.PasswordFile != "" }),
 
-	// Health checks.
-	"health_all_down health_fall health_fast_interval health_interval": {side: atServers, needs: []need{withHealth}},
-	"health_port health_rise health_timeout single_primary":            {side: atServers, needs: []need{withHealth}},
-	"health_host":          {side: atServers, needs: []need{withHealth, withCheck("http", "https", "tls")}},
-	"health_header":        {side: atServers, needs: []need{withHealth, withCheck("http", "https")}},
-	"health_database":      {side: atServers, needs: []need{withHealth, withCheck("postgres")}},
-	"health_password_file": {side: atServers, needs: []need{withHealth, withLogin}},
-	"health_user":          {side: atServers, needs: []need{withHealth, withLogin, withPasswordForRedis}},
+	config.NeedHealthForReset: fails("reset acts like on_down close without health", func(s *setting) bool {
+		return s.OnDown == state.OnDownReset && config.HealthCheckOf(s.Service) == nil
+	}),
+	config.NeedSomethingToSurvive: withSomethingToSurvive,
+	config.NeedStandbyListener:    withStandbyListener,
 
-	// Settings of no service.
-	"acme_dns_key_file":               {awaits: withDNSUpdates},
-	"acme_dns_delay acme_dns_domains": {needs: []need{withACMEDNS}},
-	"web_anonymous":                   {needs: []need{withViewerTokens}},
-	"notify_run_as":                   {needs: []need{withNotify}},
-	"track_run_as":                    {needs: []need{withTrack, withTrackedProgram}},
-	"track_password_file track_user":  {needs: []need{withTrack, withTrackedLogin}},
-	"track_all_down track_expect track_fall track_fast_interval track_host track_interval track_rise track_timeout": {needs: []need{withTrack}},
+	config.NeedACMEDNS:    with("acme_dns", func(s *setting) bool { return s.all.View.Global.ACME.DNS != state.DNSProvider{} }),
+	config.NeedDNSUpdates: with("acme_dns rfc2136", func(s *setting) bool { return s.all.View.Global.ACME.DNS.Host != "" }),
 
-	// These need nothing, or something that may be in the node's other file or come by a command.
-	"listen service acl control_acl geoip_db drain_timeout transfer_drain":          {},
-	"acme_account acme_ca_file acme_dns acme_eab_file acme_server":                  {},
-	"abort_on_error access_log access_log_format ascii debug log web_stats":         {},
-	"allow_exit allow_local chroot data_dir foreground pid_file stored_config user": {},
-	"control control_anonymous control_tokens metrics web web_certificate":          {},
-	"announce anycast cluster cluster_key gateway notify notify_servers":            {},
-	"peers preempt quorum_loss self timing track vip":                               {},
-})
+	config.NeedAccessLog:     withAccessLog,
+	config.NeedLogOfOnlyNode: withLogOfOnlyNode,
+	config.NeedHolder:        ofNode("a vip: no node stands by", (*config.Local).HasHolder),
+	config.NeedNotify:        with("notify", func(s *setting) bool { return s.all.Local.Notify != "" }),
+	config.NeedTrack:         with("track", someTrack(func(config.Track) bool { return true })),
+	config.NeedTrackedLogin: with("a mysql, postgres or redis check", someTrack(func(t config.Track) bool {
+		check, err := health.ParseText(t.Check)
+		return err == nil && check.LogsIn()
+	})),
+	config.NeedTrackedProgram: with("track exec", someTrack(func(t config.Track) bool { return t.Program() != "" })),
+	config.NeedViewerTokens: fails("none admits nobody without control_tokens", func(s *setting) bool {
+		return s.all.Local.WebAnonymous == "none" && s.all.Local.Tokens == ""
+	}),
+}
 
-func byKeyword(rows map[string]declaration) map[string]declaration {
-	all := map[string]declaration{}
-	for words, d := range rows {
-		for word := range strings.FieldsSeq(words) {
-			if _, twice := all[word]; twice {
-				panic("config: two declarations of " + word)
-			}
-			all[word] = d
+// lacks returns the message for the first of the needs that the setting does not meet, or "".
+func (s *setting) lacks(all ...config.Need) string {
+	for _, n := range all {
+		if n == 0 {
+			continue
+		}
+		if why := needs[n](s); why != "" {
+			return why
 		}
 	}
-	return all
+	return ""
 }
 
 // fails builds a need that is not met if the condition holds.
@@ -152,61 +124,11 @@ func ofNode(what string, has func(*config.Local) bool) need {
 }
 
 var (
-	withHolder = ofNode("a vip: no node stands by", (*config.Local).HasHolder)
-
-	withOwnHTTP       = with("http", func(s *setting) bool { return s.HTTP.Heads })
-	withHTTP          = with("http", hasHTTP)
-	withHTTPForCookie = with("http", func(s *setting) bool { return s.HTTP.Cookie == "" || hasHTTP(s) })
-	withCookie        = with("cookie", func(s *setting) bool { return s.HTTP.Cookie != "" })
-	withAccessLog     = ofNode("access_log; with stored_config, that line belongs in pen.conf", func(l *config.Local) bool { return l.AccessLog != "" })
-
-	withTLS     = with("ssl_certificate", func(s *setting) bool { return s.TLS.Enabled() })
-	withHTTPLog = with("http_log", func(s *setting) bool {
-		return slices.ContainsFunc(slices.Concat(s.entries(), s.all.View.Reachable(s.Service)), func(o *state.Service) bool {
-			return o.HTTP.Log
-		})
-	})
-	withTLSOrHTTP          = with("ssl_certificate", func(s *setting) bool { return s.TLS.Enabled() || s.HTTP.Heads })
-	withCertificateFile    = with("ssl_certificate", func(s *setting) bool { return s.TLS.Certificate != "" })
-	withClientCertificates = with("ssl_client_certificate", func(s *setting) bool { return s.TLS.Client != state.ClientCertificateOff })
-	withServerTLS          = with("ssl_servers", func(s *setting) bool { return s.ServerTLS.Mode != state.ServerTLSOff })
-	withVerifiedServers    = with("ssl_servers verify", func(s *setting) bool { return s.ServerTLS.Mode == state.ServerTLSVerify })
-
-	withClientLimits = with("client_conn_max and client_rate", func(s *setting) bool { return s.ClientLimits.Any() || s.LimitsRequests() })
-	withConnections  = fails("has no effect in a service that only answers routed requests: use request_rate", func(s *setting) bool {
-		return s.Listen.Text == "" && s.HTTP.AnswersAll()
-	})
 	withAddresses = fails("has no effect on a Unix socket, whose clients have no address", func(s *setting) bool {
 		return !s.someListener(func(l *state.Service) bool { return l.Listen.Path() == "" || !l.ProxyIn.None() })
 	})
-
-	withQueue       = with("queue", func(s *setting) bool { return s.Queue.Places > 0 })
-	withDiscovery   = with("discover", func(s *setting) bool { return len(s.Discoveries) > 0 })
-	withOnDown      = with("on_down close or reset", func(s *setting) bool { return s.OnDown != state.OnDownKeep })
-	withServerLimit = fails("has no effect: no server has a max, so none is ever full", func(s *setting) bool { return !hasServerLimit(s.Service) })
-	withHostNames   = fails("has no effect: no server is given by a name", func(s *setting) bool { return !hasHostNames(s.Service) })
-
-	withHealth         = with("health", func(s *setting) bool { return config.HealthCheckOf(s.Service) != nil })
-	withHealthForReset = fails("reset acts like on_down close without health", func(s *setting) bool {
-		return s.OnDown == state.OnDownReset && config.HealthCheckOf(s.Service) == nil
-	})
-	withLogin            = with("health mysql, postgres or redis", func(s *setting) bool { return config.HealthCheckOf(s.Service).LogsIn() })
-	withPasswordForRedis = with("health_password_file", func(s *setting) bool { return checkName(s.Service) != "redis" || s.Health.PasswordFile != "" })
-
-	withACMEDNS    = with("acme_dns", func(s *setting) bool { return s.all.View.Global.ACME.DNS != state.DNSProvider{} })
-	withDNSUpdates = with("acme_dns rfc2136", func(s *setting) bool { return s.all.View.Global.ACME.DNS.Host != "" })
-
-	withViewerTokens = fails("none admits nobody without control_tokens", func(s *setting) bool {
-		return s.all.Local.WebAnonymous == "none" && s.all.Local.Tokens == ""
-	})
-
-	withNotify         = with("notify", func(s *setting) bool { return s.all.Local.Notify != "" })
-	withTrack          = with("track", someTrack(func(config.Track) bool { return true }))
-	withTrackedProgram = with("track exec", someTrack(func(t config.Track) bool { return t.Program() != "" }))
-	withTrackedLogin   = with("a mysql, postgres or redis check", someTrack(func(t config.Track) bool {
-		check, err := health.ParseText(t.Check)
-		return err == nil && check.LogsIn()
-	}))
+	withTLS       = with("ssl_certificate", func(s *setting) bool { return s.TLS.Enabled() })
+	withAccessLog = ofNode("access_log; with stored_config, that line belongs in pen.conf", func(l *config.Local) bool { return l.AccessLog != "" })
 )
 
 // someListener reports whether fits is true for any listening service through which clients reach the
@@ -294,22 +216,19 @@ func withOwnServers(s *setting) string {
 	return withClientsLeft(s)
 }
 
-// A need is a precondition of a setting. It returns "" if it is met, and otherwise the part of the
-// message that follows the keyword.
-type need func(*setting) string
-
-func onItsSide(side side) need {
+// onItsSide builds the need of every keyword that clients reach the service on that side.
+func onItsSide(side config.Side) need {
 	return func(s *setting) string {
 		reached := len(s.listeners()) > 0 || !s.all.Listening() // a file without any listener has its own error
 		switch {
-		case side == anywhere, !reached && side != atListener && side != atHandshake && s.isAsked():
+		case side == config.Anywhere, !reached && side != config.AtListener && side != config.AtHandshake && s.isAsked():
 		case !reached && s.Name == state.DefaultService && !s.HasServers():
 			return "has no effect outside a service: put it below a `service` line, or below `defaults`"
-		case !reached && (side != atServers || !s.HasServers()):
+		case !reached && (side != config.AtServers || !s.HasServers()):
 			return "has no effect without listen or a route to this service"
-		case side == atListener && s.Listen.Text == "" && len(s.entries()) > 0:
+		case side == config.AtListener && s.Listen.Text == "" && len(s.entries()) > 0:
 			return "has no effect without listen" + belongsIn(s.entries())
-		case side == atServers && !s.HasServers() && !s.forwards():
+		case side == config.AtServers && !s.HasServers() && !s.forwards():
 			return "has no effect without servers" + belongsIn(s.targets())
 		}
 		return ""

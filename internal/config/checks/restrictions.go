@@ -69,7 +69,7 @@ func (s *setting) isAsked() bool {
 // whyPowerless returns why the restriction r cannot take effect, as the part of the message that
 // follows its subject. It returns "" if r takes effect.
 func (c *checkRun) whyPowerless(s *setting, r state.Restriction) string {
-	switch unreached := onItsSide(atClients)(s); {
+	switch unreached := onItsSide(config.AtClients)(s); {
 	case len(s.listeners()) == 0 && s.isAsked():
 		return "has no effect on the queries of auth forward: move it to the protected service, or undo defaults with no " + s.word
 	case unreached != "" && !s.isParked():
