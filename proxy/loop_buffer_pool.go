@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"pen/proxy/internal/sock"
@@ -58,7 +59,9 @@ type pool struct {
 	records     []byte // scratch space for the encrypted records of tlsSocket.send
 	tlsInput    tlsbuffer.Pool
 
-	heldBuffers atomic.Int64
+	held int64 // buffers in use
+
+	heldBuffers atomic.Int64 // held at the end of the loop's last turn
 	openPipes   atomic.Int64 // pipes in use plus spare ones
 	usedPipes   atomic.Int64
 }
@@ -97,7 +100,7 @@ func (p *pool) extend(pd **pendingData, b []byte) {
 func (pd *pendingData) data() []byte { return pd.buf[pd.from:pd.to] }
 
 func (p *pool) buffer(size int) []byte {
-	p.heldBuffers.Add(1)
+	p.held++
 	if size > bufferSize { // such as an HTTP head of maximum size, plus added fields
 		return make([]byte, size)
 	}
@@ -113,19 +116,30 @@ func (p *pool) buffer(size int) []byte {
 	return make([]byte, bufferSizes[i])
 }
 
+// putBuffer takes back what buffer has returned.
+func (p *pool) putBuffer(b []byte) {
+	p.held--
+	i := slices.Index(bufferSizes[:], len(b))
+	spare := buffersSpare
+	if i <= 1 {
+		spare = smallSpare
+	}
+	if i >= 0 && len(p.buffers[i]) < spare {
+		p.buffers[i] = append(p.buffers[i], b)
+	}
+}
+
+// publish lets other goroutines see how many buffers are in use.
+func (p *pool) publish() {
+	if p.heldBuffers.Load() != p.held {
+		p.heldBuffers.Store(p.held)
+	}
+}
+
 // release returns pd and its buffer to the pool. The caller has already returned any pipe.
 func (p *pool) release(pd *pendingData) {
 	if pd.buf != nil {
-		p.heldBuffers.Add(-1)
-		for i, size := range bufferSizes {
-			spare := buffersSpare
-			if i <= 1 {
-				spare = smallSpare
-			}
-			if len(pd.buf) == size && len(p.buffers[i]) < spare {
-				p.buffers[i] = append(p.buffers[i], pd.buf)
-			}
-		}
+		p.putBuffer(pd.buf)
 	}
 	*pd = pendingData{}
 	if len(p.freePending) < smallSpare+4*buffersSpare {

@@ -20,7 +20,9 @@ type idleConns struct {
 // AddIdle counts a shared idle connection to v. Call it before the Release of the request that has
 // used the connection. holder is the number of the event loop whose pool keeps it.
 func (v *Server) AddIdle(holder int) {
-	v.idle.holder.Store(int32(holder))
+	if v.idle.holder.Load() != int32(holder) {
+		v.idle.holder.Store(int32(holder))
+	}
 	v.idle.added.Add(1)
 }
 

@@ -26,7 +26,7 @@ func (s *Service) attempt(cfg *serviceConfig, sel *Selection, v *Server, now sta
 // countAttempt counts an attempt on a server on which a connection is reserved.
 func (s *Service) countAttempt(sel *Selection, v *Server, now state.Time) *Server {
 	s.pending.Add(1)
-	if v.connects.Add(1) == 1 {
+	if v.connects.Add(1) == 1 && v.lastAccept.Load() != int64(now) {
 		v.lastAccept.Store(int64(now))
 	}
 	if sel.tries > 0 && !sel.isIdler() {
@@ -59,7 +59,9 @@ func (s *Service) assign(sel *Selection, v *Server, client netip.Addr, now state
 	if v.isHanging() {
 		v.silentTriedAt.Store(int64(now))
 	}
-	s.current.Store(int32(v.index))
+	if index := int32(v.index); s.current.Load() != index {
+		s.current.Store(index)
+	}
 	if (int(sel.remembered) != v.index || sel.tries > 1) && sel.usesTable() {
 		if sel.remembered != state.None && s.reporter.draining.Load() {
 			return

@@ -65,7 +65,7 @@ func (cfg *serviceConfig) isSkippedBy(sel *Selection, v *Server, client netip.Ad
 // ignoresMark reports whether a client tries its affinity server despite a mark, because this node
 // has not confirmed the mark yet.
 func (cfg *serviceConfig) ignoresMark(sel *Selection, v *Server, now state.Time) bool {
-	return sel.isReturning() && cfg.retriesFailed && cfg.clearsOnRecovery() && v.isUnconfirmed() &&
+	return v.isUnconfirmed() && sel.isReturning() && cfg.retriesFailed && cfg.clearsOnRecovery() &&
 		!v.isTakenOut(now) && !cfg.isDown(v) && cfg.hasFailed(v, now)
 }
 

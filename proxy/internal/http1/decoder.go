@@ -166,8 +166,8 @@ func (d *Decoder) chunkLine(line []byte) error {
 func (d *Decoder) head(text []byte) (fields []byte, err error) {
 	first, fields, _ := bytes.Cut(text, []byte("\n"))
 	if d.IsRequest {
-		d.Method, first, _ = bytes.Cut(first, space)
-		d.Target, _, _ = bytes.Cut(first, space)
+		d.Method, first, _ = cutByte(first, ' ')
+		d.Target, _, _ = cutByte(first, ' ')
 	} else {
 		d.Status = statusOf(bytes.TrimSuffix(first, []byte("\r")))
 		if d.Status == 0 {
@@ -256,7 +256,7 @@ func (d *Decoder) EndToEnd(fields []byte) iter.Seq2[[]byte, []byte] {
 func (d *Decoder) listed(name []byte) bool {
 	for rest := d.connection; len(rest) > 0; {
 		var listed []byte
-		if listed, rest, _ = bytes.Cut(rest, []byte(",")); bytes.EqualFold(bytes.Trim(listed, " \t"), name) {
+		if listed, rest, _ = bytes.Cut(rest, []byte(",")); bytes.EqualFold(trimOWS(listed), name) {
 			return true
 		}
 	}

@@ -61,9 +61,6 @@ var kinds = [...]named{
 	{forwardedFor, forField},
 	{forwardedProto, protoField},
 	{"Expect", expectField},
-}
-
-var variants = [...]named{
 	{forwardedFor, forVariant},
 	{forwardedProto, protoVariant},
 	{contentLength, lengthVariant},
@@ -79,17 +76,23 @@ var kindsByLength = func() (all [20][]named) {
 	return all
 }()
 
+// matches reports whether a field with that name is of k's kind, unless an earlier one of kinds matches.
+func (k *named) matches(name []byte) bool {
+	switch {
+	case lower(name[0]) != lower(k.name[0]):
+		return false
+	case k.kind >= forVariant:
+		return sameCGIName(name, k.name)
+	}
+	return string(name) == k.name || equalFold(name, k.name) // the usual spelling is quicker to compare
+}
+
 // kindOf classifies a field by its name.
 func kindOf(name []byte) kind {
-	if len(name) < len(kindsByLength) && kindsByLength[len(name)] != nil {
+	if len(name) < len(kindsByLength) {
 		for _, k := range kindsByLength[len(name)] {
-			if string(name) == k.name || equalFold(name, k.name) { // the usual spelling is quicker to compare
+			if k.matches(name) {
 				return k.kind
-			}
-		}
-		for i := range variants {
-			if t := &variants[i]; sameCGIName(name, t.name) {
-				return t.kind
 			}
 		}
 	}
@@ -134,7 +137,7 @@ func namesTunnel(protocols []byte) bool {
 // whose heads would bypass this parser.
 func offersHTTP(protocols []byte) bool {
 	for p := range bytes.SplitSeq(protocols, []byte(",")) {
-		p, _, _ = bytes.Cut(bytes.Trim(p, " \t"), []byte("/"))
+		p, _, _ = bytes.Cut(trimOWS(p), []byte("/"))
 		if equalFold(p, "h2c") || equalFold(p, "h2") || equalFold(p, "HTTP") || equalFold(p, "TLS") {
 			return true
 		}
@@ -168,6 +171,26 @@ func isConnectionLogin(value []byte) bool {
 		}
 	}
 	return false
+}
+
+// trimOWS removes optional whitespace (RFC 9110, 5.6.3) from both ends. Unlike bytes.Trim, it builds no
+// set of characters for each call.
+func trimOWS(b []byte) []byte {
+	for len(b) > 0 && (b[0] == ' ' || b[0] == '\t') {
+		b = b[1:]
+	}
+	for len(b) > 0 && (b[len(b)-1] == ' ' || b[len(b)-1] == '\t') {
+		b = b[:len(b)-1]
+	}
+	return b
+}
+
+// cutByte is bytes.Cut for a separator of one byte, without the detour through bytes.Index.
+func cutByte(b []byte, separator byte) (before, after []byte, found bool) {
+	if i := bytes.IndexByte(b, separator); i >= 0 {
+		return b[:i], b[i+1:], true
+	}
+	return b, nil, false
 }
 
 // parseLength reads a number of bytes: digits, and nothing else.

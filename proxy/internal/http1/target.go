@@ -25,8 +25,8 @@ var rootPath = []byte("/")
 
 // TargetOf reads a head that a RequestParser has passed on.
 func TargetOf(head []byte) (t Target) {
-	method, rest, _ := bytes.Cut(head, space)
-	uri, _, _ := bytes.Cut(rest, space)
+	method, rest, _ := cutByte(head, ' ')
+	uri, _, _ := cutByte(rest, ' ')
 	for name, value := range Fields(head) {
 		if equalFold(name, "Host") {
 			t.hostField = value
@@ -87,7 +87,7 @@ func Fields(head []byte) iter.Seq2[[]byte, []byte] {
 			var line []byte
 			line, rest, _ = bytes.Cut(rest, crlf)
 			name, value, ok := bytes.Cut(line, []byte(":"))
-			if !ok || !yield(name, bytes.Trim(value, " \t")) {
+			if !ok || !yield(name, trimOWS(value)) {
 				return
 			}
 		}
