@@ -112,15 +112,38 @@ const (
 	plentyOfFiles   = 4096 // with fewer descriptors left, no DNS socket is kept for reuse
 )
 
-// spareSockets are the sockets of finished DNS flows, for IPv4 and IPv6. They have neither a peer
-// nor a port, but stay in the poller and count in the file budget.
-type spareSockets [2][]sock.FD
+// spareSockets are the sockets of finished DNS flows. They have neither a peer nor a port, but stay in the
+// poller and count in the file budget.
+type spareSockets struct {
+	byFamily [2][]spareSocket // for IPv4 and IPv6, oldest first
+	poll     uint64           // the number of the loop's latest poll
+	complete uint64           // the latest poll that has left no event behind, once its events are handled
+}
 
-func (s *spareSockets) towards(server netip.AddrPort) *[]sock.FD {
+type spareSocket struct {
+	fd   sock.FD
+	poll uint64 // the latest poll before it lost its port
+}
+
+func (s *spareSockets) towards(server netip.AddrPort) *[]spareSocket {
 	if server.Addr().Unmap().Is4() {
-		return &s[0]
+		return &s.byFamily[0]
 	}
-	return &s[1]
+	return &s.byFamily[1]
+}
+
+func (s *spareSockets) beginPoll()    { s.poll++ }
+func (s *spareSockets) completePoll() { s.complete = s.poll }
+
+// isEmpty reports whether no datagram or error of its last flow is left in a spare socket. A later poll
+// that was complete would have reported it, which saves a read.
+func (s *spareSockets) isEmpty(spare spareSocket) bool {
+	if spare.poll < s.complete {
+		return true
+	}
+	var left [1]byte
+	_, err := sock.Recv(spare.fd, left[:])
+	return err == syscall.EAGAIN
 }
 
 // keepSocket takes the socket from a flow that is about to be closed, if there is room for a spare.
@@ -130,7 +153,7 @@ func (l *loop) keepSocket(c *conn) {
 		return
 	}
 	l.engine.forceFiles(filesPerFlow)
-	*spares = append(*spares, serverHalf.fd)
+	*spares = append(*spares, spareSocket{serverHalf.fd, l.flows.spares.poll})
 	serverHalf.fd = -1
 }
 
@@ -138,18 +161,17 @@ func (l *loop) keepSocket(c *conn) {
 // no spare or the connect fails.
 func (l *loop) reuseSocket(server netip.AddrPort) sock.FD {
 	spares := l.flows.spares.towards(server)
-	last := len(*spares) - 1
-	if last < 0 {
+	if len(*spares) == 0 {
 		return -1
 	}
-	fd := (*spares)[last]
-	*spares = (*spares)[:last]
+	spare := (*spares)[0]
+	*spares = slices.Delete(*spares, 0, 1)
 	l.engine.releaseFiles(filesPerFlow)
-	if !sock.Reconnect(fd, server) {
-		sock.Close(fd)
+	if !l.flows.spares.isEmpty(spare) || !sock.Reconnect(spare.fd, server) {
+		sock.Close(spare.fd)
 		return -1
 	}
-	return fd
+	return spare.fd
 }
 
 // handleDNSSocketEvent handles input on a reusable socket. Input on a spare socket is left over from
@@ -159,9 +181,9 @@ func (l *loop) handleDNSSocketEvent(fd sock.FD) {
 		l.relayReplies(c)
 		return
 	}
-	for family, spares := range l.flows.spares {
-		if i := slices.Index(spares, fd); i >= 0 {
-			l.flows.spares[family] = slices.Delete(spares, i, i+1)
+	for family, spares := range l.flows.spares.byFamily {
+		if i := slices.IndexFunc(spares, func(s spareSocket) bool { return s.fd == fd }); i >= 0 {
+			l.flows.spares.byFamily[family] = slices.Delete(spares, i, i+1)
 			sock.Close(fd)
 			l.engine.releaseFiles(filesPerFlow)
 		}
@@ -169,9 +191,9 @@ func (l *loop) handleDNSSocketEvent(fd sock.FD) {
 }
 
 func (l *loop) closeSpareSockets() {
-	for _, spares := range l.flows.spares {
-		for _, fd := range spares {
-			sock.Close(fd)
+	for _, spares := range l.flows.spares.byFamily {
+		for _, spare := range spares {
+			sock.Close(spare.fd)
 			l.engine.releaseFiles(filesPerFlow)
 		}
 	}

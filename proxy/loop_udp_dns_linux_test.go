@@ -150,6 +150,24 @@ func TestDNSDuplicateDoesNotWaitForTheSocketsNextClient(t *testing.T) {
 	eventually(t, "the socket with the duplicate is closed", func() bool { return s.engine.filesInUse() == 0 })
 }
 
+func TestOnlyACompletePollShowsThatASpareSocketIsEmpty(t *testing.T) {
+	needNativeSockets(t)
+	s, server := newDNS(t, loopback)
+	s.inLoops(func(l *loop) {
+		dial := sock.Dial{To: addrPortOf(server.conn.LocalAddr()), UDP: true}
+		fd, _, _ := dial.Connect()
+		defer sock.Close(fd)
+		spare := spareSocket{fd, l.flows.spares.poll}
+		for _, events := range []int{maxEvents, maxEvents - 1} {
+			server.sends(sock.LocalAddr(fd), "left over")
+			l.handleEvents(make([]sock.Event, events))
+			if got, want := l.flows.spares.isEmpty(spare), events < maxEvents; got != want {
+				t.Errorf("after %d events that did not name the socket: empty is %v, want %v", events, got, want)
+			}
+		}
+	})
+}
+
 func TestDNSFlowKeepsItsQueriesInAHotUpgrade(t *testing.T) {
 	needNativeSockets(t)
 	s, server := newDNS(t, loopback)

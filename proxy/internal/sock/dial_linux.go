@@ -45,12 +45,8 @@ func Disconnect(fd FD) Errno {
 }
 
 // Reconnect connects a socket after Disconnect, from a port that is as random as a new socket's. It
-// fails if a datagram or an error from the previous peer is left. The caller then closes fd.
+// reports whether it did. Input from the previous peer stays in the socket.
 func Reconnect(fd FD, peer netip.AddrPort) bool {
-	var left [1]byte
-	if _, err := Recv(fd, left[:]); err != unix.EAGAIN {
-		return false
-	}
 	var to address
 	to.set(peer)
 	return to.pass(unix.SYS_CONNECT, fd) == 0

@@ -23,12 +23,9 @@ type controlMessage [5]uint64
 // receive.
 type Packets struct {
 	in    [BatchSize]message
-	out   [BatchSize]message
-	iovs  [BatchSize]unix.Iovec // whole buffers
-	parts [BatchSize]unix.Iovec // the filled parts of the buffers, for sending
+	iovs  [BatchSize]unix.Iovec
 	names [BatchSize]unix.RawSockaddrInet6
 	extra [BatchSize]controlMessage
-	from  controlMessage // source address of replies
 
 	headerMsg  unix.Msghdr // the message that SendWithHeader sends
 	headerIovs [2]unix.Iovec
@@ -36,6 +33,8 @@ type Packets struct {
 	bufs  []byte
 	named bool // the headers in p.in are set up to receive addresses
 	used  int  // how many leading headers in p.in must be reset before a receive
+
+	replies replies
 }
 
 // NewPackets allocates the buffers; the caller calls Free. They are mapped outside Go's heap, because
@@ -50,12 +49,10 @@ func NewPackets() *Packets {
 	}
 	p := &Packets{bufs: bufs, used: BatchSize}
 	for i := range BatchSize {
-		buf := &p.bufs[i*datagramSize]
-		p.iovs[i].Base, p.parts[i].Base = buf, buf
+		p.iovs[i].Base = &p.bufs[i*datagramSize]
 		p.iovs[i].SetLen(datagramSize)
-		p.in[i].head.Iov, p.out[i].head.Iov = &p.iovs[i], &p.parts[i]
+		p.in[i].head.Iov = &p.iovs[i]
 		p.in[i].head.SetIovlen(1)
-		p.out[i].head.SetIovlen(1)
 	}
 	return p
 }
@@ -112,47 +109,6 @@ func (p *Packets) ReceiveOne(fd FD) Errno {
 // Data returns datagram i of those received.
 func (p *Packets) Data(i int) []byte {
 	return p.bufs[i*datagramSize:][:p.in[i].n]
-}
-
-// Reply sends the first n received datagrams to a client, and returns how many it had to drop. They
-// come from the address local, unless that is zero.
-func (p *Packets) Reply(fd FD, n int, to *Peer, local [16]byte) (dropped int) {
-	extra := p.setSource(local, to.raw.Family)
-	if b := p.Data(0); n == 1 && extra == 0 {
-		if _, err := retry(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)),
-			unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL, uintptr(unsafe.Pointer(&to.raw)), uintptr(to.size)); err != 0 {
-			return 1
-		}
-		return 0
-	}
-	for i := range n {
-		h := &p.out[i].head
-		p.parts[i].SetLen(int(p.in[i].n))
-		h.Name = (*byte)(unsafe.Pointer(&to.raw))
-		h.Namelen = to.size
-		h.Control = nil
-		if extra > 0 {
-			h.Control = (*byte)(unsafe.Pointer(&p.from))
-		}
-		h.SetControllen(extra)
-	}
-	for at := 0; at < n; {
-		sent, err := retry(
-			unix.SYS_SENDMMSG,
-			uintptr(fd),
-			uintptr(unsafe.Pointer(&p.out[at])),
-			uintptr(n-at),
-			unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL,
-			0,
-			0,
-		)
-		if err != 0 {
-			dropped, at = dropped+1, at+1
-			continue
-		}
-		at += sent
-	}
-	return dropped
 }
 
 // SendWithHeader sends header and data as one datagram on a connected socket.
@@ -212,29 +168,6 @@ func (p *Packets) Local(i int) (addr [16]byte) {
 		return (*unix.Inet6Pktinfo)(data).Addr
 	}
 	return addr
-}
-
-// setSource prepares the control message that sets the source address of replies, and returns its
-// length; 0 if local is zero.
-func (p *Packets) setSource(local [16]byte, family uint16) int {
-	if local == ([16]byte{}) {
-		return 0
-	}
-	p.from = controlMessage{}
-	c := (*unix.Cmsghdr)(unsafe.Pointer(&p.from))
-	data := unsafe.Add(unsafe.Pointer(c), unix.CmsgLen(0))
-	if family == unix.AF_INET {
-		c.Level = unix.IPPROTO_IP
-		c.Type = unix.IP_PKTINFO
-		c.SetLen(unix.CmsgLen(unix.SizeofInet4Pktinfo))
-		(*unix.Inet4Pktinfo)(data).Spec_dst = [4]byte(local[12:])
-		return unix.CmsgSpace(unix.SizeofInet4Pktinfo)
-	}
-	c.Level = unix.IPPROTO_IPV6
-	c.Type = unix.IPV6_PKTINFO
-	c.SetLen(unix.CmsgLen(unix.SizeofInet6Pktinfo))
-	(*unix.Inet6Pktinfo)(data).Addr = local
-	return unix.CmsgSpace(unix.SizeofInet6Pktinfo)
 }
 
 // mapped returns the IPv4-mapped IPv6 form of a.

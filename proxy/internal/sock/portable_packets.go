@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -152,21 +153,24 @@ func (p *Packets) Sender(i int) Peer { return Peer{p.in[i].from} }
 // Local returns zero, so a wildcard listener replies from the address that the system chooses.
 func (*Packets) Local(int) (addr [16]byte) { return addr }
 
-// Reply sends the first n datagrams to a client, and returns how many it had to drop.
-func (p *Packets) Reply(fd FD, n int, to *Peer, _ [16]byte) (dropped int) {
+// Reply sends the first n datagrams to a client at once, and counts those that it cannot send in dropped.
+func (p *Packets) Reply(fd FD, n int, to *Peer, _ [16]byte, dropped *atomic.Uint64) {
 	s := lock(fd)
 	conn := s.udp
 	s.mu.Unlock()
 	if conn == nil {
-		return n
+		dropped.Add(uint64(n))
+		return
 	}
 	for _, d := range p.in[:n] {
 		if _, err := conn.WriteToUDPAddrPort(d.data, to.addr); err != nil {
-			dropped++
+			dropped.Add(1)
 		}
 	}
-	return dropped
 }
+
+// SendReplies does nothing, since Reply keeps no datagram.
+func (*Packets) SendReplies() {}
 
 // SendWithHeader sends header and data as one datagram on a connected socket.
 func (*Packets) SendWithHeader(fd FD, header, data []byte) Errno {
