@@ -32,8 +32,8 @@ func judge(t *testing.T, changes []change) {
 func TestServers(t *testing.T) {
 	const blue = "service front;listen 8080;http;route * blue;service blue;server b 10.0.0.1:80;service green;server g 10.0.0.2:80"
 	const auth = plain + ";auth forward login /verify;service login;server l 10.0.0.3:80"
-	const divert = plain + ";divert header X-Canary 1 to canary;service canary;server c 10.0.0.3:80"
-	const reads = plain + ";divert method GET HEAD to cache;service cache;server c 10.0.0.3:80"
+	const divert = plain + ";divert header X-Canary 1 canary;service canary;server c 10.0.0.3:80"
+	const reads = plain + ";divert method GET HEAD cache;service cache;server c 10.0.0.3:80"
 	const behindProxy = "acl cdn permit 192.0.2.0/24;" + plain + ";redirect https;client_from X-Forwarded-For cdn"
 	judge(t, []change{
 		{"wrong check", plain, edit(plain, "/health", "/helth"), siteIsDead},
