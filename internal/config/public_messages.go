@@ -2,9 +2,7 @@ package config
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"pen/state"
@@ -61,45 +59,8 @@ func secretsIn(line string) (all Secrets) {
 	return all
 }
 
-// Hide returns a message without the secrets. Messages quote words as they are, with escapes, in lower
-// case, or shortened.
-func (s Secrets) Hide(message string) string {
-	message = unknownVariable.ReplaceAllString(message, "${1}"+hidden)
-	lower := strings.ToLower(message)
-	for _, one := range s {
-		quoted := strconv.Quote(one.text)
-		for _, text := range slices.Compact([]string{one.text, quoted[1 : len(quoted)-1]}) {
-			head := strings.ToValidUTF8(text[:min(len(text), secretHead)], "")
-			if head != "" && strings.Contains(lower, strings.ToLower(head)) {
-				message = one.pattern(head, len(head) < len(text)).ReplaceAllString(message, "${1}"+hidden+"${2}")
-			}
-		}
-	}
-	return message
-}
-
-// unknownVariable matches the message about a header's value with a dollar sign, which quotes only a part of a word.
-var unknownVariable = regexp.MustCompile(`(unknown variable )\$\w*`)
-
-// secretHead is the number of bytes by which a secret is recognized.
-const secretHead = 24
-
-// commonWord matches a text that a message may also have for its own reasons.
-var commonWord = regexp.MustCompile(`^(?:[A-Za-z]{1,11}|.{1,4})$`)
-
-// pattern matches the secret that begins with head. Its groups are the characters around the secret. A
-// common word counts only in quotes, after another secret, or after the word that it follows in its line.
-func (s secret) pattern(head string, isCut bool) *regexp.Regexp {
-	left := `^|[^\pL\pN]`
-	if commonWord.MatchString(head) {
-		left = `"|` + regexp.QuoteMeta(hidden) + ` |` + regexp.QuoteMeta(strings.ToValidUTF8(s.before, ""))
-	}
-	right := `($|[^\pL\pN])`
-	if isCut {
-		right = `(?:\\"|[^\s"])*()`
-	}
-	return regexp.MustCompile(`(?i)(` + left + `)` + regexp.QuoteMeta(head) + right)
-}
+// Hide returns a message without the secrets.
+func (s Secrets) Hide(message string) string { return s.Filter()(message) }
 
 // Texts returns the secrets that no ordinary text has by chance, for a search in texts of any kind.
 func (s Secrets) Texts() (all []string) {
@@ -116,13 +77,17 @@ func (s Secrets) HideError(err error) string {
 	return s.with(linesOf(err)...).Hide(err.Error())
 }
 
-// HideFinding is HideError for a finding.
-func (s Secrets) HideFinding(f Finding) Finding {
-	s = s.with(f.line)
-	f.What = s.Hide(f.What)
-	f.Expected = s.Hide(f.Expected)
-	f.Hint = s.Hide(f.Hint)
-	return f
+// HideFindings is HideError for each finding. It leaves r as it is.
+func (s Secrets) HideFindings(r Report) Report {
+	hide := slices.Concat(s, r.Secrets()).Filter()
+	r = slices.Clone(r)
+	for i := range r {
+		f := &r[i]
+		f.What = hide(f.What)
+		f.Expected = hide(f.Expected)
+		f.Hint = hide(f.Hint)
+	}
+	return r
 }
 
 // Secrets returns those of the lines that the findings are about.

@@ -104,6 +104,34 @@ func TestAMessageLosesTheSecretsOfItsLines(t *testing.T) {
 	}
 }
 
+func TestSecretsAreFoundInAnyCaseAndOnlyAsWholeWords(t *testing.T) {
+	accented := "x" + strings.Repeat("É", 20) // its head ends within a character
+	secrets := SecretsOf(nil, "respond 200 tok-1 tok-12 İst-anbul "+accented, "health_user lb", "respond 503 no no no")
+	for message, want := range map[string]string{
+		"TOK-1, tok-12":                     "(hidden), (hidden)",
+		"tok-123 and stok-1":                "tok-123 and stok-1",
+		"\xff İst-anbul ist-anbul":          "\xff (hidden) (hidden)",
+		strings.ToLower(accented) + " ends": "(hidden) ends",
+		"health_user lb, on the node lb":    "health_user (hidden), on the node lb",
+		"respond 503 no no no has no use":   "respond 503 (hidden) (hidden) (hidden) has no use",
+	} {
+		if got := secrets.Hide(message); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestFindingsLoseTheSecretsOfTheSettingsAndOfTheirLines(t *testing.T) {
+	report := Report{{What: "tok-1 and tok-2", Expected: "tok-1", Hint: "tok-2", line: "respond 200 tok-2"}}
+	got := SecretsOf(nil, "respond 200 tok-1").HideFindings(report)[0]
+	if got.What != "(hidden) and (hidden)" || got.Expected != hidden || got.Hint != hidden {
+		t.Errorf("got %+v, want no secret", got)
+	}
+	if report[0].Hint != "tok-2" {
+		t.Errorf("got %+v, want the requester's report unchanged", report[0])
+	}
+}
+
 func FuzzPublic(f *testing.F) {
 	f.Add("service a no path /a auth forward s /c?k if header K in f except /b")
 	f.Add("header request set K $client")

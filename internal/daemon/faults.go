@@ -204,15 +204,17 @@ func (f *fileSettings) faults() commands.Faults {
 		if key.revision != nil {
 			found.Lines = append(found.Lines, slices.DeleteFunc(key.revision.findings.Strict(), isAboutOwnFile)...)
 		}
+		known := map[string]bool{}
+		for _, line := range found.Lines {
+			known[line.What] = true
+		}
 		for _, f := range faultsOfState(f.machine, now.View, f.local.Load()) {
-			if !slices.ContainsFunc(found.Lines, func(line config.Finding) bool { return line.What == f.What }) {
+			if !known[f.What] {
+				known[f.What] = true
 				found.Lines = append(found.Lines, f)
 			}
 		}
-		secrets := config.SecretsOf(now.View)
-		for i, line := range found.Lines {
-			found.Lines[i] = secrets.HideFinding(line)
-		}
+		found.Lines = config.SecretsOf(now.View).HideFindings(found.Lines)
 		if lines, err := f.sharedLines(now.View); err == nil {
 			found.Withheld = lines.LackingHealthDefaults(now.View, f.local.Load())
 		}

@@ -48,7 +48,7 @@ func (d *daemon) signal(ctx context.Context, s os.Signal) {
 		if err != nil {
 			d.log.Error("settings not read again; nothing was changed", "err", secrets.HideError(err))
 		}
-		notice.Log(d.log.With("by", "SIGHUP"), notices.Take(), secrets.Hide)
+		notice.Log(d.log.With("by", "SIGHUP"), notices.Take(), secrets.Filter())
 		done()
 	case syscall.SIGUSR1:
 		d.commands.ReportStatus(ctx)
