@@ -27,6 +27,7 @@ web 8080
 	siteConf = `service site
 listen 80
 http
+compress
 response_timeout 60
 health http /health 200
 server web1 10.0.1.1:80
