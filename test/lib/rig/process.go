@@ -140,16 +140,6 @@ func Dir(t testing.TB) string {
 	return dir
 }
 
-// WriteFile writes a file below dir and returns its path.
-func WriteFile(t testing.TB, dir, name, text string) string {
-	t.Helper()
-	path := filepath.Join(dir, name)
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
 // WriteProgram writes a file that can be run at once. A process that another test starts meanwhile
 // would have it open for writing, and the kernel would call it busy.
 func WriteProgram(path string, content []byte) error {
