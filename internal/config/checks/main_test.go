@@ -15,11 +15,11 @@ func load(t *testing.T, text string) (*config.Plan, []config.Statement) {
 	t.Helper()
 	statements, err := config.ParseReader("pen.conf", strings.NewReader(text))
 	if err != nil {
-		t.Fatalf("parse: %v", err)
+		t.Fatalf("%v in\n%s", err, text)
 	}
 	p, err := planner.Plan(t.Context(), statements)
 	if err != nil {
-		t.Fatalf("plan: %v", err)
+		t.Fatalf("%v in\n%s", err, text)
 	}
 	return p, statements
 }
