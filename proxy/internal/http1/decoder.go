@@ -166,8 +166,8 @@ func (d *Decoder) chunkLine(line []byte) error {
 func (d *Decoder) head(text []byte) (fields []byte, err error) {
 	first, fields, _ := bytes.Cut(text, []byte("\n"))
 	if d.IsRequest {
-		d.Method, first, _ = cutByte(first, ' ')
-		d.Target, _, _ = cutByte(first, ' ')
+		d.Method, first, _ = bytes.Cut(first, space)
+		d.Target, _, _ = bytes.Cut(first, space)
 	} else {
 		d.Status = statusOf(bytes.TrimSuffix(first, []byte("\r")))
 		if d.Status == 0 {

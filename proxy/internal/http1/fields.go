@@ -185,14 +185,6 @@ func trimOWS(b []byte) []byte {
 	return b
 }
 
-// cutByte is bytes.Cut for a separator of one byte, without the detour through bytes.Index.
-func cutByte(b []byte, separator byte) (before, after []byte, found bool) {
-	if i := bytes.IndexByte(b, separator); i >= 0 {
-		return b[:i], b[i+1:], true
-	}
-	return b, nil, false
-}
-
 // parseLength reads a number of bytes: digits, and nothing else.
 func parseLength(b []byte) (int64, bool) {
 	if len(b) == 0 || len(b) > 18 {

@@ -27,7 +27,7 @@ func (x *Exchange) Screen(b []byte) []byte {
 	}
 	before := int(s.size)
 	s.size += uint8(copy(s.held[before:], b))
-	line, _, whole := cutByte(s.held[:s.size], '\n')
+	line, _, whole := bytes.Cut(s.held[:s.size], []byte("\n"))
 	if !whole && int(s.size) < len(s.held) {
 		return nil
 	}

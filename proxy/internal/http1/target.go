@@ -25,8 +25,8 @@ var rootPath = []byte("/")
 
 // TargetOf reads a head that a RequestParser has passed on.
 func TargetOf(head []byte) (t Target) {
-	method, rest, _ := cutByte(head, ' ')
-	uri, _, _ := cutByte(rest, ' ')
+	method, rest, _ := bytes.Cut(head, space)
+	uri, _, _ := bytes.Cut(rest, space)
 	for name, value := range Fields(head) {
 		if equalFold(name, "Host") {
 			t.hostField = value
