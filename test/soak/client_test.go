@@ -231,6 +231,7 @@ func (cl *client) readResponse(c *call) {
 	}
 	response, err := http.ReadResponse(cl.in, &http.Request{Method: c.method})
 	if c.response, c.err = response, err; err == nil {
+		defer response.Body.Close()
 		c.receiveBody()
 	}
 }
@@ -271,6 +272,7 @@ func (cl *client) sendStream(ctx context.Context, c *call) {
 	}
 	response, err := cl.streams.RoundTrip(r)
 	if c.response, c.err = response, err; err == nil {
+		defer response.Body.Close()
 		c.receiveBody()
 	}
 }

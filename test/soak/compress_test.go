@@ -55,9 +55,8 @@ func (p *plan) wantsGzip(c *call) bool {
 
 func (c *call) gotGzip() bool { return c.response.Header.Get("Content-Encoding") == "gzip" }
 
-// receiveBody reads and closes the body of the call's response, and decodes as much as has arrived.
+// receiveBody reads the body of the call's response, and decodes as much as has arrived.
 func (c *call) receiveBody() {
-	defer c.response.Body.Close()
 	c.body, c.err = io.ReadAll(c.response.Body)
 	if !c.gotGzip() {
 		return
