@@ -303,12 +303,12 @@ func (c *Conn) onWindowUpdate(f frame) Code {
 	case n == 0:
 		return codeProtocol
 	case f.stream == 0:
-		wasShut := c.window <= 0
+		wasShut := c.window <= 0 || (c.isClient && c.window <= c.reserve())
 		if !addToWindow(&c.window, n) {
 			return codeFlowControl
 		}
 		c.client.peakWindow = max(c.client.peakWindow, c.window)
-		if wasShut || c.isClient { // at the client's end, the reserve also blocks streams
+		if wasShut {
 			c.unblock()
 		}
 	case s == nil:
