@@ -140,6 +140,28 @@ func TestSinglePrimaryWaitsWhereItMayStopASite(t *testing.T) {
 	}
 }
 
+func TestAWithheldDefaultDoesNotArriveByItself(t *testing.T) {
+	const site = twoServers + "health tcp\n"
+	for mark, want := range map[state.Level]state.AllDown{noMark: state.AllDownRefuse, someDefaults: state.AllDownServe} {
+		n := stored(t, state.ReplayLevel, mark, site+"health_all_down serve")
+		n.migrate(site)
+		if got := n.health().AllDown; got != want {
+			t.Errorf("mark %d: got health_all_down %d, want %d", mark, got, want)
+		}
+	}
+}
+
+func TestRefusingDoesNoHarmWhileAllServersAreInMaint(t *testing.T) {
+	const site = twoServers + "health tcp\n"
+	n := storedByEarlierRelease(t, site+"health_all_down serve")
+	for slot := range 2 {
+		n.apply(state.SetServer{Index: slot, Fields: state.FieldState, Server: state.Server{State: state.Maint}})
+	}
+	if harm, isLacking := n.lacking(site)["health_all_down"]; !isLacking || harm != "" {
+		t.Errorf("got %t and the harm %q, want a lacking default without harm", isLacking, harm)
+	}
+}
+
 func TestTheHarmOfSinglePrimaryCountsServersInMaint(t *testing.T) {
 	const site = twoServers + "health http /primary\n"
 	for second, want := range map[state.ServerState]string{
