@@ -55,7 +55,7 @@ func TestHeaderRulesThatAreRefused(t *testing.T) {
 	for line, want := range map[string]string{
 		"set Content-Length 1": "framing", "remove transfer_encoding": "framing", "add Connection x": "framing", "set Upgrade h2c": "framing",
 		"remove Host": "exactly one", "add Host a": "exactly one", "set A: b": "not a valid header name", "set A": "needs a value", "remove A b": "leave that out",
-		"set A b\r\nC: d": "control character", "set A $clint": "unknown variable $clint", "set A 5$": "unknown variable $:", "set A b #c": "comment",
+		"set A b\r\nC: d": "control character", "set A $clint": `unknown variable in "$clint"`, "set A $host 5$ b": `unknown variable in "5$"`, "set A b #c": "comment",
 		"add A $user":                        "only in header request set",
 		"set A " + strings.Repeat("b", 4000): "3800 bytes",
 	} {

@@ -57,7 +57,7 @@ func TestMistakesInRules(t *testing.T) {
 		"header request set Content-Length 1": "Content-Length controls the framing",
 		"header request set X-A":              "X-A needs a value",
 		"header request del X-A":              "expected set, add, remove, replace or append",
-		"header request set X-A $remote_addr": "unknown variable $remote_addr",
+		"header request set X-A $remote_addr": `unknown variable in "$remote_addr"`,
 		"header request set X-A b #c":         "starts a comment",
 		"header request":                      "without a value",
 		"cookie a=b":                          "not a valid cookie name",

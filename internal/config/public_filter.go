@@ -14,9 +14,6 @@ const secretHead = 24
 // commonWord matches a text that a message may also have for its own reasons.
 var commonWord = regexp.MustCompile(`^(?:[A-Za-z]{1,11}|.{1,4})$`)
 
-// unknownVariable matches the message about a header's value with a dollar sign, which quotes only a part of a word.
-var unknownVariable = regexp.MustCompile(`(unknown variable )\$\w*`)
-
 // restOfWord matches what follows the head of a long secret.
 var restOfWord = regexp.MustCompile(`^(?:\\"|[^\s"])*`)
 
@@ -66,7 +63,6 @@ func (f secretFilter) add(before, text string) {
 }
 
 func (f secretFilter) hide(message string) string {
-	message = unknownVariable.ReplaceAllString(message, "${1}"+hidden)
 	lower := lowerKeepingLength(message)
 	var out strings.Builder
 	for i := 0; i < len(message); {

@@ -96,7 +96,6 @@ func TestAMessageLosesTheSecretsOfItsLines(t *testing.T) {
 		`except "/` + long[:70] + `" is not below /a`:         `except "(hidden)" is not below /a`,
 		`unexpected argument "ok"`:                            `unexpected argument "(hidden)"`,
 		"service a: the port is open, and ok":                 "service a: the port is open, and ok",
-		"unknown variable $ecret: there are $client":          "unknown variable (hidden): there are $client",
 	} {
 		if got := secrets.Hide(message); got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -129,6 +128,26 @@ func TestFindingsLoseTheSecretsOfTheSettingsAndOfTheirLines(t *testing.T) {
 	}
 	if report[0].Hint != "tok-2" {
 		t.Errorf("got %+v, want the requester's report unchanged", report[0])
+	}
+}
+
+func TestAValueWithAnUnknownVariableIsHiddenWhereverItComesFrom(t *testing.T) {
+	for _, value := range []string{"$ecret", "pa$ecret", "$ecret-1", "$host a$ecret b", `"$ecret\"`, strings.Repeat("x", 30) + "$ecret" + strings.Repeat("y", 50)} {
+		line := "header request set K " + value
+		_, inFile := ParseReader("pen.conf", strings.NewReader("defaults\nservice a "+line))
+		_, inOption := ParseArgs([]string{"--header", "request set K " + value, "80"})
+		for _, err := range []error{inFile, inOption} {
+			if err == nil || !strings.Contains(err.Error(), "$ecret") {
+				t.Fatalf("%s: got %v, want the word for the requester", value, err)
+			}
+			if got := SecretsOf(nil).HideError(err); strings.Contains(got, "ecret") {
+				t.Errorf("%s: got %q, want no secret", value, got)
+			}
+		}
+		_, reply := ParseControl(line)
+		if got := SecretsOf(nil, line).Hide(reply.Log) + Public(line); strings.Contains(got, "ecret") {
+			t.Errorf("%s: got %q, want no secret", value, got)
+		}
 	}
 }
 
