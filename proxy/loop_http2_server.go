@@ -92,31 +92,35 @@ func (l *loop) serveHTTP2Servers() {
 	}
 }
 
-// serveHTTP2Server reads frames, relays for the calls that are ready, and sends the output.
+// maxServerRead is how much a connection is read in one turn, which is more than any stream's window.
+const maxServerRead = 2 << 20
+
+// serveHTTP2Server reads frames, relays for the calls that are ready, and sends the output. It reads all
+// before it relays. A stream's window grows whenever its buffer is emptied, so with data left in the
+// socket it would grow on an overloaded loop too.
 func (l *loop) serveHTTP2Server(s *serverConn) {
 	protocol := s.http2
-	for left := turnBudget; protocol.cut == causeUnset; {
+	if protocol.cut != causeUnset {
+		l.cutRemainingCalls(s)
+		return
+	}
+	for left := maxServerRead; left > 0 && protocol.socket.is(readable); {
 		left -= l.receiveFromServer(protocol)
-		for range protocol.Ready() {
-			if call := protocol.NextReady(); call != nil {
-				l.handleEvent(call.Owner.(*conn), serverSide, sock.Readable|sock.Writable)
-			}
-		}
-		if l.serverConns[s.id] != s { // the last call has closed it
-			return
-		}
-		l.sendToServer(s)
-		if !protocol.socket.is(readable) || left <= 0 {
-			break
+	}
+	for range protocol.Ready() {
+		if call := protocol.NextReady(); call != nil {
+			l.handleEvent(call.Owner.(*conn), serverSide, sock.Readable|sock.Writable)
 		}
 	}
+	if l.serverConns[s.id] != s { // the last call has closed it
+		return
+	}
+	l.sendToServer(s)
 	protocol.isDirty = false
 	switch {
-	case protocol.cut != causeUnset:
-		l.cutRemainingCalls(s)
 	case protocol.calls == 0 && !protocol.Reusable():
 		l.idleServers.remove(s.key, s)
-	case protocol.socket.is(readable) || protocol.Ready() > 0:
+	case protocol.socket.is(readable) || protocol.Ready() > 0 || protocol.cut != causeUnset:
 		l.markServerDirty(s)
 	}
 }
@@ -187,9 +191,9 @@ func (l *loop) recvCall(c *conn, b []byte) (int, sock.Errno) {
 		l.markServerDirty(h.server)
 	}
 	switch {
-	case err == io.EOF: //nolint:errorlint // never wrapped
+	case errors.Is(err, io.EOF):
 		return -1, syscall.EAGAIN // the response has ended, but not the server's connection
-	case err == http2.ErrReset: //nolint:errorlint // never wrapped
+	case errors.Is(err, http2.ErrReset):
 		l.logServerTLSError(c)
 	}
 	return streamResult(n, err)
