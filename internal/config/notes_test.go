@@ -132,8 +132,8 @@ func TestEveryFormHasAllNotes(t *testing.T) {
 	}
 }
 
-// ExamplesOf returns the topic of a setting's entry, and its examples, each of which stands by itself.
-func ExamplesOf(k *Keyword) (topic string, examples []string) {
+// TopicAndExamples returns the topic of a setting's entry, and its examples, each of which stands by itself.
+func TopicAndExamples(k *Keyword) (topic string, examples []string) {
 	page, n := k.note()
 	if k.isCommand || n.title == "" {
 		return "", nil // TestCommandsAreUnderstood in docs also knows what penctl adds

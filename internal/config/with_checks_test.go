@@ -63,7 +63,7 @@ func TestExamplesOfKeywordsPassTheCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, k := range config.Keywords() {
-		topic, examples := config.ExamplesOf(k)
+		topic, examples := config.TopicAndExamples(k)
 		for _, example := range examples {
 			text := cmp.Or(before[k.Name], before[topic], site) + example + "\n"
 			if k.Name == "defaults" {
