@@ -49,7 +49,7 @@ var tinyProject = map[string]string{
 
 	// The target that $FAIL names fails, the one in $EDIT changes the checkout, and the one in $KILL ends the run.
 	"path/make": `#!/bin/sh
-echo "make $* RAPID_SEED=$RAPID_SEED${PEN_BIN:+ PEN_BIN}" >>calls
+echo "make $* RAPID_SEED=$RAPID_SEED${PEN_BIN:+ PEN_BIN}${MAKEFLAGS:+ MAKEFLAGS}" >>calls
 for a; do
 	case $a in
 	OUT=*) echo "$2" >"${a#OUT=}/$2" ;;
@@ -93,7 +93,7 @@ func (c checkout) shell(line string) (string, error) {
 	cmd := exec.CommandContext(c.t.Context(), "sh", "-c", line)
 	cmd.Dir = c.dir
 	cmd.Env = append(os.Environ(), "PATH="+c.dir+"/path:"+os.Getenv("PATH"), "GOFLAGS=-trimpath",
-		"RESULTS=", "SKIP=", "MINUTES=", "SEED=", "RAPID_SEED=", "PEN_BIN=", "GIT_CONFIG_GLOBAL=/dev/null",
+		"MAKEFLAGS=", "RESULTS=", "SKIP=", "MINUTES=", "SEED=", "RAPID_SEED=", "PEN_BIN=", "GIT_CONFIG_GLOBAL=/dev/null",
 		"GIT_AUTHOR_NAME=test", "GIT_AUTHOR_EMAIL=test@example.org", "GIT_COMMITTER_NAME=test", "GIT_COMMITTER_EMAIL=test@example.org")
 	out, err := cmd.CombinedOutput()
 	return string(out), err
@@ -178,13 +178,31 @@ func TestAReleaseGoesOnInAnotherCheckout(t *testing.T) {
 	wantStages(t, clone.must(results+" .ci/release e2e"), begun, "e2e")
 }
 
-func TestASkipCountsForItsCommitOnly(t *testing.T) {
+func TestASkipCountsForItsRunOnly(t *testing.T) {
 	c := newRepository(t)
 	wantAll(t, c.must("SKIP=soak .ci/release"), "These stages were skipped: soak\n", tagLine)
-	out := c.must("git commit -qm next --allow-empty; .ci/release " + stagesOfTheCommit)
+	out := c.must(".ci/release checksums")
 	wantStages(t, out, notRun, "soak")
 	if strings.Contains(out, tagLine) {
 		t.Errorf("the release is ready without a stage:\n%s", out)
+	}
+}
+
+func TestASkipKeepsAFailure(t *testing.T) {
+	c := newRepository(t)
+	wantAll(t, c.must("FAIL=soak .ci/release; SKIP=soak .ci/release"), "skipped: SKIP names it; it had FAILED", tagLine)
+	out, err := c.shell("MINUTES=0 .ci/release")
+	wantStages(t, out, `^(\w+) +FAILED`, "soak")
+	if err == nil {
+		t.Errorf("the release is ready after a failure:\n%s", out)
+	}
+}
+
+func TestStagesGetNoFlagsOfMake(t *testing.T) {
+	c := newRepository(t)
+	c.must("MAKEFLAGS=i .ci/release soak")
+	if calls := c.read("calls"); strings.Contains(calls, "MAKEFLAGS") || !strings.Contains(calls, "soak") {
+		t.Errorf("got the calls %q, want soak without MAKEFLAGS", calls)
 	}
 }
 
