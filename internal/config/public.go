@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"pen/state"
 )
@@ -20,8 +21,17 @@ const hidden = "(hidden)"
 // not be valid.
 func Public(line string) string {
 	shown := publicWords(strings.Fields(line))
+	// The parser does not split words at other spaces, so it is unknown which words are secret from there on.
+	if i := slices.IndexFunc(parserWords(line), func(word string) bool { return strings.ContainsFunc(word, unicode.IsSpace) }); i >= 0 {
+		shown = append(shown[:i], hidden)
+	}
 	repeats := func(a, b string) bool { return a == hidden && b == hidden }
 	return strings.Join(slices.CompactFunc(shown, repeats), " ")
+}
+
+// parserWords splits a line only at ASCII's white space, and not for example at a no-break space.
+func parserWords(line string) []string {
+	return strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) && !isInvisible(r) })
 }
 
 // PublicOp is Public for the text of an operation.

@@ -14,8 +14,8 @@ const secretHead = 24
 // commonWord matches a text that a message may also have for its own reasons.
 var commonWord = regexp.MustCompile(`^(?:[A-Za-z]{1,11}|.{1,4})$`)
 
-// restOfWord matches what follows the head of a long secret.
-var restOfWord = regexp.MustCompile(`^(?:\\"|[^\s"])*`)
+// restOfWord matches what follows the head of a long secret, except for a quote that ends the word.
+var restOfWord = regexp.MustCompile(`^(?:\\"|"+[^\s":,;]|[^\s"])*`)
 
 // A secretFilter has secrets by their heads, in lower case. Its time for a message does not depend on the
 // number of secrets: a large file may have thousands of both.

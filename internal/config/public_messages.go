@@ -49,11 +49,18 @@ func secretsIn(line string) (all Secrets) {
 	if !IsStatement(line) {
 		return nil
 	}
-	words := strings.Fields(line)
+	all = secretsAmong(strings.Fields(line))
+	if strings.ContainsFunc(line, isInvisible) {
+		all = append(all, secretsAmong(parserWords(line))...)
+	}
+	return all
+}
+
+func secretsAmong(words []string) (all Secrets) {
 	for i, shown := range publicWords(words) {
 		if shown != words[i] {
 			start := strings.TrimSuffix(shown, hidden)
-			all = append(all, secret{before: cmp.Or(start, words[i-1]+" "), text: words[i][len(start):]})
+			all = append(all, secret{before: cmp.Or(start, words[max(i-1, 0)]+" "), text: words[i][len(start):]})
 		}
 	}
 	return all

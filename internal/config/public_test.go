@@ -2,6 +2,7 @@ package config
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -16,6 +17,8 @@ func TestPublic(t *testing.T) {
 		"path /a auth forward sso /check unless client office":          "path /a auth forward sso /check unless client office",
 		"path / deny if header User-Agent S S":                          "path / deny if header User-Agent (hidden)",
 		"no path / deny if header User-Agent S":                         "no path / deny if header User-Agent (hidden)",
+		"health http /p?k=S\u00a0S":                                     "health http (hidden)",
+		"header request set K\u00a0S":                                   "header request set (hidden)",
 		"path / deny if header User-Agent in /etc/bots":                 "path / deny if header User-Agent in /etc/bots",
 		"path /api request_rate 10/1 count":                             "path /api request_rate 10/1 count",
 		"header response replace Location S S":                          "header response replace Location (hidden)",
@@ -116,6 +119,20 @@ func TestSecretsAreFoundInAnyCaseAndOnlyAsWholeWords(t *testing.T) {
 	} {
 		if got := secrets.Hide(message); got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestSecretsWithOddCharactersAreHiddenWhole(t *testing.T) {
+	for _, secret := range []string{"Tok\u00a0en1", strings.Repeat("a", 30) + `"tail`} {
+		secrets := SecretsOf(nil, "path / deny if header K "+secret)
+		for message, want := range map[string]string{
+			"header k " + secret + " has no effect": "header k (hidden) has no effect",
+			strconv.Quote(secret) + ": too long":    `"(hidden)": too long`,
+		} {
+			if got := secrets.Hide(message); got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
 		}
 	}
 }
