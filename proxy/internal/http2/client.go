@@ -79,8 +79,13 @@ func (c *Conn) hasRoom() bool {
 		c.lastID < maxStreamID-2*MaxStreams &&
 		len(c.streams)+c.client.failures < c.client.maxStreams &&
 		c.window-c.reserve() >= maxFrameSize &&
-		c.outputRoom() > 0
+		c.outputRoom() > 0 &&
+		!slices.ContainsFunc(c.streams, (*Stream).isUnread)
 }
+
+// isUnread reports whether half of the stream's window waits to be read. The server may then hold much more
+// of the response, and Node.js refuses new streams on a connection that holds 10 MB.
+func (s *Stream) isUnread() bool { return s.in.body.used >= s.in.size/2 }
 
 // headSize returns an upper bound on the size of an HTTP/1.1 head as a header block. RFC 9113, 6.5.2
 // adds 32 bytes for each field, and the request line becomes three fields.

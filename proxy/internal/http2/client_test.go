@@ -96,6 +96,20 @@ func TestACancelledStreamKeepsItsPlace(t *testing.T) {
 	equal(t, p.conn.Reusable(), false)
 }
 
+func TestAnUnreadResponseKeepsNewRequestsAway(t *testing.T) {
+	p := settledServer(t)
+	s := p.call(smallHead)
+	p.headers(1, false, ":status=200")
+	for range s.in.size/2/maxFrameSize + 1 {
+		p.must(p.WriteData(1, false, make([]byte, maxFrameSize)))
+	}
+	equal(t, p.hasRoom(), true)
+	p.flush()
+	equal(t, p.hasRoom(), false)
+	read(s, whole)
+	equal(t, p.hasRoom(), true)
+}
+
 func TestALargeHeadSharesNoConnection(t *testing.T) {
 	for name, c := range map[string]struct {
 		limit  uint32
