@@ -120,6 +120,7 @@ func (l *loop) beginCall(c *conn, h *httpState) {
 	h.joined = protocol.calls > 0
 	protocol.calls++
 	if !h.joined {
+		protocol.UseReserve(&l.buffers.spareWindow)
 		protocol.session = h.session
 		protocol.server = c.server
 		s.key, _ = h.poolKey(c.frontend, c.server)

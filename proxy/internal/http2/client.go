@@ -52,12 +52,15 @@ func NewClient(secure bool) *Conn {
 	c.init(time.Time{})
 	c.isClient = true
 	c.client = clientEnd{secure: secure, maxStreams: MaxStreams, maxHead: maxSharedHead, peakWindow: defaultWindow}
-	c.spare = MaxStreams * maxStreamWindow // the caller measures and bounds what the streams hold
 	c.decoder.SetMaxStringLength(maxSkippedBlock)
 	*c.output() = append(*c.output(), Preface...)
 	c.sendSettings(setting{settingEnablePush, 0})
 	return c
 }
+
+// UseReserve makes the streams' receive windows grow from a reserve of that many bytes, which other
+// connections may share. A stream gives its part back when it is closed. c must have no stream.
+func (c *Conn) UseReserve(bytes *int) { c.spare = bytes }
 
 // AwaitsSettings reports whether the server has yet to announce its limits.
 func (c *Conn) AwaitsSettings() bool { return !c.settled && c.stage == running }

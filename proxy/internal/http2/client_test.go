@@ -110,6 +110,28 @@ func TestAnUnreadResponseKeepsNewRequestsAway(t *testing.T) {
 	equal(t, p.hasRoom(), true)
 }
 
+func TestWindowsGrowOnlyFromTheSharedReserve(t *testing.T) {
+	reserve := defaultWindow + 100
+	var streams []*Stream
+	for _, want := range []int{2 * defaultWindow, defaultWindow + 100, defaultWindow} {
+		p := settledServer(t)
+		p.conn.UseReserve(&reserve)
+		s := p.call(smallHead)
+		p.headers(1, false, ":status=200")
+		for range 2 {
+			p.must(p.WriteData(1, false, make([]byte, maxFrameSize)))
+		}
+		p.flush()
+		read(s, whole)
+		equal(t, s.in.size, want)
+		streams = append(streams, s)
+	}
+	for _, s := range streams {
+		s.Close()
+	}
+	equal(t, reserve, defaultWindow+100)
+}
+
 func TestALargeHeadSharesNoConnection(t *testing.T) {
 	for name, c := range map[string]struct {
 		limit  uint32

@@ -35,7 +35,7 @@ type Conn struct {
 	// received counts the bytes of DATA that no WINDOW_UPDATE for the connection has covered. It is
 	// negative if confirmData has granted bytes in advance.
 	received int
-	spare    int // what is left of spareWindow, the reserve for enlarging the streams' receive windows
+	spare    *int // what is left of the reserve for enlarging the streams' receive windows
 	decoder  *hpack.Decoder
 	block    headerBlock
 	budgets  budgets
@@ -89,7 +89,7 @@ func NewServer(timeouts Timeouts, now time.Time, onFault func(Fault)) *Conn {
 
 func (c *Conn) init(now time.Time) {
 	*c = Conn{
-		window: defaultWindow, initialWindow: defaultWindow, spare: spareWindow,
+		window: defaultWindow, initialWindow: defaultWindow, spare: new(spareWindow),
 		finalID: maxStreamID, budgets: fullBudgets(), origin: now,
 	}
 	c.decoder = hpack.NewDecoder(defaultTableSize, c.onField)

@@ -136,7 +136,7 @@ func addScripts(f *testing.F) {
 // checkInvariants checks the bookkeeping of c. held are the streams that were not closed.
 func checkInvariants(t *testing.T, c *Conn, held ...*Stream) {
 	equal(t, c.held, len(held))
-	reserve := c.spare
+	reserve := *c.spare
 	for _, s := range held {
 		reserve += s.in.size - defaultWindow
 		if len(s.in.body.buf) > s.in.size || s.in.window < 0 {
@@ -150,15 +150,11 @@ func checkInvariants(t *testing.T, c *Conn, held ...*Stream) {
 	for i, s := range c.streams {
 		equal(t, s.isOpen && s.conn == c && (i == 0 || c.streams[i-1].id < s.id || s.id == unsentID), true)
 	}
-	if c.isClient {
-		equal(t, reserve, MaxStreams*maxStreamWindow)
-	} else {
-		equal(t, reserve, spareWindow)
-	}
+	equal(t, reserve, spareWindow)
 	for _, s := range c.blocked {
 		equal(t, s.isBlocked && slices.Contains(c.streams, s), true)
 	}
-	equal(t, c.window >= 0 && c.spare >= 0, true)
+	equal(t, c.window >= 0 && *c.spare >= 0, true)
 }
 
 // checkOrder fails if a stream has HEADERS or DATA after its end, or anything follows an error.

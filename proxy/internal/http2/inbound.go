@@ -214,8 +214,10 @@ func (s *Stream) free(n int) {
 	if in.ended || in.freed < in.size/2 {
 		return
 	}
-	if more := min(in.size, maxStreamWindow-in.size, c.spare); in.body.used == 0 {
-		in.size, in.freed, c.spare = in.size+more, in.freed+more, c.spare-more
+	if more := min(in.size, maxStreamWindow-in.size, *c.spare); in.body.used == 0 {
+		in.size += more
+		in.freed += more
+		*c.spare -= more
 	}
 	c.sendNumbers(frameWindowUpdate, s.id, uint32(in.freed))
 	in.window = in.window + in.freed

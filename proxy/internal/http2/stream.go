@@ -117,7 +117,7 @@ func (s *Stream) Close() {
 		s.conn.admitDelayed()
 	}
 	s.conn.held--
-	s.conn.spare += s.in.size - defaultWindow
+	*s.conn.spare += s.in.size - defaultWindow
 	s.in.discard()
 	s.in = inbound{window: s.in.window}
 	s.err = ErrReset
