@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"pen/proxy/internal/http2"
 	"pen/proxy/internal/sock"
 )
 
@@ -19,6 +20,17 @@ const maxJoinWait = 250 * time.Millisecond
 func (l *loop) isCall(c *conn) bool {
 	return c.half[clientSide].is(isStream) && l.http.at(c.index).stream.IsGRPC()
 }
+
+// call returns the stream of a gRPC call on its server connection, or nil.
+func (h *httpState) call() *http2.Stream {
+	if h.stream == nil {
+		return nil
+	}
+	return h.loopStream().call
+}
+
+// hasJoined reports whether h is a call that has begun on a connection with other calls.
+func (h *httpState) hasJoined() bool { return h.stream != nil && h.loopStream().joined }
 
 // findBusy returns the oldest busy connection that the call c may use, and of which fits is true.
 func (l *loop) findBusy(c *conn, h *httpState, fits func(*http2Server) bool) *serverConn {
@@ -117,29 +129,30 @@ func (l *loop) eachCall(s *serverConn, do func(*conn)) {
 // beginCall gives c a stream on the connection h.server.
 func (l *loop) beginCall(c *conn, h *httpState) {
 	s, protocol := h.server, h.server.http2
-	h.joined = protocol.calls > 0
+	stream := h.loopStream()
+	stream.joined = protocol.calls > 0
 	protocol.calls++
-	if !h.joined {
+	if !stream.joined {
 		protocol.UseReserve(&l.buffers.spareWindow)
 		protocol.session = h.session
 		protocol.server = c.server
 		s.key, _ = h.poolKey(c.frontend, c.server)
 		h.session.serverConns = append(h.session.serverConns, s)
 	}
-	h.call = protocol.Open(c, h.head(c))
-	h.loopStream().callStart = protocol.outputEnd()
+	stream.call = protocol.Open(c, h.head(c))
+	stream.callStart = protocol.outputEnd()
 	c.half[serverSide].flags |= speaksHTTP2 | readUntilEAGAIN | noDelay | unsentLimited
 }
 
 // endCall closes the stream of c, if that is a call with a server. If other calls use the connection, c
 // gives it up. Otherwise c becomes its only user, and must park or close it.
 func (l *loop) endCall(c *conn, h *httpState) {
-	if h.call == nil {
+	if h.call() == nil {
 		return
 	}
 	s, protocol, serverHalf := h.server, h.server.http2, &c.half[serverSide]
-	h.call.Close()
-	h.call = nil
+	h.call().Close()
+	h.loopStream().call = nil
 	serverHalf.flags &^= speaksHTTP2
 	protocol.calls--
 	if protocol.bearer == c {

@@ -34,7 +34,9 @@ func (l *loop) trimCallCopy(c *conn, h *httpState) {
 }
 
 // isRepeatable reports whether the request can be sent again although its server may have processed it.
-func (h *httpState) isRepeatable() bool { return h.repeat != nil && (!h.joined || h.CanRepeat()) }
+func (h *httpState) isRepeatable() bool { return h.repeat != nil && (!h.hasJoined() || h.CanRepeat()) }
 
 // isRefusedCall reports whether h is a call that its server has refused, and that can be sent again.
-func (h *httpState) isRefusedCall() bool { return h.call != nil && h.call.Refused() && h.repeat != nil }
+func (h *httpState) isRefusedCall() bool {
+	return h.call() != nil && h.call().Refused() && h.repeat != nil
+}

@@ -183,7 +183,7 @@ func (l *loop) sendToServer(s *serverConn) {
 // recvCall reads the response of a gRPC call. Its results have the form of a socket read's.
 func (l *loop) recvCall(c *conn, b []byte) (int, sock.Errno) {
 	h := l.http.at(c.index)
-	n, err := h.call.Read(b)
+	n, err := h.call().Read(b)
 	if n > 0 {
 		h.server.http2.bearer = c
 	}
@@ -210,14 +210,14 @@ func (l *loop) sendCall(c *conn, b []byte) (int, sock.Errno) {
 	l.beforeWrite(c, &protocol.socket)
 	l.markServerDirty(h.server)
 	for n := 0; ; {
-		m, err := h.call.Write(b[n:])
+		m, err := h.call().Write(b[n:])
 		n += m
 		if m > 0 {
 			protocol.callsEnd = protocol.outputEnd()
 		}
 		blocked := errors.Is(err, http2.ErrWouldBlock)
 		if err != nil && !blocked && !errors.Is(err, http2.ErrReset) {
-			h.call.Abandon() // the request cannot be translated, so no response will come
+			h.call().Abandon() // the request cannot be translated, so no response will come
 		}
 		if len(protocol.Output()) >= bufferSize/2 { // waiting for the end of the turn would gain nothing
 			l.sendToServer(h.server)

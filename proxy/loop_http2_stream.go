@@ -18,8 +18,12 @@ type loopStream struct {
 	target      *frontend // in phaseNoSlot: the service whose connection slot the stream waits for
 	badResponse error     // why the server's response cannot be translated
 
-	callStart  int64 // a gRPC call's place on its server connection, as a value of http2Server.sent
-	joinsUntil tick  // end of a gRPC call's wait for other calls' connects; 0: it has not waited
+	// Only a gRPC call uses these fields.
+	call       *http2.Stream // the call's stream on its server connection; nil: it has none
+	callStart  int64         // the call's place on that connection, as a value of http2Server.sent
+	joinsUntil tick          // end of the call's wait for other calls' connects; 0: it has not waited
+	joined     bool          // the call has begun on a connection that carried other calls
+	rejoins    bool          // the call is repeated after its first refusal, and may join other calls again
 }
 
 // streamsSpare is how many closed streams a loop keeps for reuse.

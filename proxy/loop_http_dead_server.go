@@ -17,7 +17,7 @@ const minAckPatience = 30 * time.Second
 
 // sentToServer returns how many bytes of a request have been written to a connection from the pool.
 func (l *loop) sentToServer(c *conn, h *httpState) int {
-	if h.call != nil {
+	if h.call() != nil {
 		return int(min(max(h.server.http2.sent-h.loopStream().callStart, 0), math.MaxInt32))
 	}
 	return h.handed - c.half[clientSide].pending.size()
@@ -31,7 +31,7 @@ func (l *loop) isUnacknowledged(c *conn, h *httpState) bool {
 		return false
 	}
 	serverHalf := &c.half[serverSide]
-	if h.joined { // the call may only wait behind other calls' bytes
+	if h.hasJoined() { // the call may only wait behind other calls' bytes
 		if _, lost := sock.Silence(serverHalf.fd); lost < minLostProbes {
 			return false
 		}

@@ -184,7 +184,7 @@ func (l *loop) closeIdle(s *serverConn) {
 // A request that may open a tunnel never uses an idle connection, where the late surplus of an earlier
 // response could pass for the server's consent.
 func (h *httpState) needsNewConn() bool {
-	return (h.repeated && !h.rejoins) ||
+	return (h.repeated && (h.stream == nil || !h.loopStream().rejoins)) ||
 		h.Request().MaySwitch() ||
 		(!h.restarted && !h.CanRepeat() && (h.stream == nil || !h.stream.IsGRPC()))
 }
@@ -248,7 +248,7 @@ func (l *loop) attachIdle(c *conn, h *httpState, s *serverConn) {
 		h.Inherit()
 	}
 	request := c.half[clientSide].pending.data()
-	if h.mayRepeat() || h.joined {
+	if h.mayRepeat() || h.hasJoined() {
 		h.repeat = l.pool.store(request)
 	}
 	h.handed = len(request)
