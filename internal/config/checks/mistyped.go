@@ -65,7 +65,7 @@ func (c *checkRun) cutValues(statements []config.Statement) {
 		}
 		if _, comment := s.Words(); len(comment) > 0 && strings.Trim(comment[0], "#") != "" {
 			warned[s.Pos] = true
-			c.warnOfLinef(s, "%s: %.20q begins a comment: if it belongs to the value, %s; otherwise put a space after the #", s.Keyword.Name, comment[0], spelling)
+			c.warnOfLinef(s, "%s: %.40q begins a comment: if it belongs to the value, %s; otherwise put a space after the #", s.Keyword.Name, comment[0], spelling)
 		}
 	}
 }

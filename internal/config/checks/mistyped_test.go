@@ -88,6 +88,18 @@ func TestCheckOfValuesThatACommentCuts(t *testing.T) {
 	}
 }
 
+func TestTheLogHidesACommentThatMayBePartOfASecret(t *testing.T) {
+	for _, comment := range []string{"#Token-1", "#" + strings.Repeat("Token-1", 3), "#" + strings.Repeat("Token-1", 30)} {
+		report := examined(t, siteWithHTTP+"header request set Authorization Bearer "+comment+"\n")
+		if len(report) != 1 || !strings.Contains(report[0].What, "#Token-1") {
+			t.Fatalf("%s: got %v, want a warning that quotes it for the requester", comment, report)
+		}
+		if got := config.SecretsOf(nil).HideFindings(report)[0].What; strings.Contains(got, "Token") {
+			t.Errorf("%s: got %q, want no secret", comment, got)
+		}
+	}
+}
+
 func TestATimeThatLooksLikeMillisecondsNeedsItsUnit(t *testing.T) {
 	const site = "cluster a; cluster_key k; peers 10.0.0.11 10.0.0.12; vip 10.0.0.10/24; track 81 tcp; service a; listen 80; http; health tcp; server a 10.0.0.1:80; "
 	for keyword, lowest := range map[string]int{
