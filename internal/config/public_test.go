@@ -33,6 +33,7 @@ func TestPublic(t *testing.T) {
 		"health udp S S":                                                "health udp (hidden)",
 		"health http GET /up?k=S 200 body S":                            "health http GET /up?(hidden) 200 body (hidden)",
 		"health postgres primary":                                       "health postgres primary",
+		"track 6379 redis primary":                                      "track 6379 redis primary",
 		"health_user S":                                                 "health_user (hidden)",
 		"track exec /bin/check S":                                       "track exec /bin/check (hidden)",
 		"track 1812 udp S S":                                            "track 1812 udp (hidden)",
@@ -52,6 +53,9 @@ func TestPublic(t *testing.T) {
 		"path /a deny excpt /S":         "path /a deny excpt (hidden)",
 		"path /a denny S":               "path /a (hidden)",
 		"path / deny if heder Key S":    "path / deny if (hidden)",
+		"health redis S":                "health redis (hidden)",
+		"health postgres S primary":     "health postgres (hidden)",
+		"health https://u:S@a.test/":    "health https://(hidden)",
 		"health tpc S S":                "health tpc (hidden)",
 		"auth basic /etc/users /hook/S": "auth basic /etc/users (hidden)",
 	} {
