@@ -279,10 +279,12 @@ func (a *arguments) checkCommand(text string, s *Statement) {
 	}
 }
 
-// refusal returns a statement for a rejected -O command; it only prints the reply.
+// refusal returns a statement for a rejected -O command; it only prints the reply. A service's output
+// is its log, so the command's secrets are hidden.
 func refusal(text, answer string) Statement {
+	hide := SecretsOf(nil, text).Filter()
 	return Statement{
-		Pos: Pos{File: "-O"}, Service: state.DefaultService, Text: text, Context: InArgs,
-		Keyword: &Keyword{Kind: KindIgnored, reply: func(*Statement, *state.View, *Local) string { return answer }},
+		Pos: Pos{File: "-O"}, Service: state.DefaultService, Text: hide(text), Context: InArgs,
+		Keyword: &Keyword{Kind: KindIgnored, reply: func(*Statement, *state.View, *Local) string { return hide(answer) }},
 	}
 }

@@ -172,6 +172,20 @@ func TestAValueWithAnUnknownVariableIsHiddenWhereverItComesFrom(t *testing.T) {
 	}
 }
 
+func TestARefusedOptionIsPrintedWithoutItsSecrets(t *testing.T) {
+	line, err := ParseArgs([]string{"-O", "header request set K pa$ecret", "-O", "http", "80"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := line.Statements[slices.IndexFunc(line.Statements, func(s Statement) bool { return s.Keyword.Kind == KindIgnored })]
+	if want := "header request set K " + hidden; s.Text != want {
+		t.Errorf("got the line %q, want %q", s.Text, want)
+	}
+	if got, want := s.Reply(nil, nil), `unknown variable in "(hidden)"`; !strings.Contains(got, want) {
+		t.Errorf("got the reply %q, want %q", got, want)
+	}
+}
+
 func FuzzPublic(f *testing.F) {
 	f.Add("service a no path /a auth forward s /c?k if header K in f except /b")
 	f.Add("header request set K $client")
