@@ -33,9 +33,10 @@ func escapeAt(path string, i int) string {
 	return fmt.Sprintf("%s%%%02X%s", path[:i], path[i], path[i+1:])
 }
 
-// EscapedPath returns how a `path` statement should spell the path of r, the line that it sets. isNeeded is false
-// if the statement has nothing that looks like a pattern.
-func (s *Statement) EscapedPath(r state.Restriction) (path string, isNeeded bool) {
+// EscapedPath returns how a `path` statement should spell its path. isNeeded is false if the statement has
+// nothing that looks like a pattern.
+func (s *Statement) EscapedPath() (path string, isNeeded bool) {
+	r := s.NamedRestriction()
 	return escapedPath(r), foreignPatternAt(r, s.Args[0].Text) >= 0
 }
 

@@ -127,6 +127,7 @@ func (c *checkRun) run(statements []config.Statement) {
 	faults := c.faultsIn(FaultyCluster, c.cluster)
 	c.listeners()
 	c.services()
+	c.literalPaths(statements)
 	c.acmeDNS()
 	c.control()
 	c.controlLoopback()

@@ -30,6 +30,22 @@ func TestAnIdleLineIsRefusedForItsWordsToo(t *testing.T) {
 	wantFault(t, "service spare\nserver a 10.0.0.2:80\npath /a/:id deny", "is taken literally")
 }
 
+func TestEachOptionIsJudgedByItsOwnPath(t *testing.T) {
+	for _, options := range [][]string{
+		{"--path", "/:id deny", "--path", "/b deny"},
+		{"--path", "/b deny", "--path", "/:id deny"},
+		{"-O", "path /:id deny", "-O", "path /%3Aa deny"},
+	} {
+		line, err := config.ParseArgs(append(options, "-H", "80", "10.0.0.1:80"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := (Checker{}).Check(t.Context(), line); len(got) != 1 || !strings.HasPrefix(got[0].What, "path /:id deny is taken literally") {
+			t.Errorf("%q: got %v, want one fault, of /:id", options, got)
+		}
+	}
+}
+
 func TestWordsOfOtherProgramsAreNoFreeText(t *testing.T) {
 	const condition, ignored = "takes no condition", "browsers would ignore"
 	for line, want := range map[string]string{

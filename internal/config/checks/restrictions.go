@@ -19,7 +19,6 @@ func (c *checkRun) restrictions(service *state.Service) {
 		if why := c.whyPowerless(s, r); why != "" && !c.broken {
 			c.errorf(at, "%s %s", at.word, why)
 		}
-		c.literalPath(at, r)
 		if asked := c.View.Service(r.Value); r.SetsHost() && asked != nil && len(asked.Headers.Of("request host")) == 0 {
 			c.warnf(at, "%s: host has no effect, since service %s has no header request set Host", at.word, asked.Name)
 		}
@@ -192,15 +191,17 @@ func (c *checkRun) remainingClauses(statements []config.Statement) {
 	}
 }
 
-// literalPath refuses a path that its author has probably meant as a pattern.
-func (c *checkRun) literalPath(at position, r state.Restriction) {
-	line := c.writerOf(at)
-	if line == nil || line.Keyword.Name != "path" {
-		return
-	}
-	if escaped, isNeeded := line.EscapedPath(r); isNeeded {
-		c.refuseWordsf(at, "%s is taken literally, not as a pattern: write * for any text, or %s if you mean these characters",
-			at.word, escaped)
+// literalPaths refuses each path that its author has probably meant as a pattern.
+func (c *checkRun) literalPaths(statements []config.Statement) {
+	for _, line := range c.linesInForce(statements) {
+		if line.Keyword.Name != "path" || line.Generated || c.View.Service(line.Service) == nil {
+			continue
+		}
+		if escaped, isNeeded := line.EscapedPath(); isNeeded {
+			at := positionOf(line)
+			c.refuseWordsf(at, "%s is taken literally, not as a pattern: write * for any text, or %s if you mean these characters",
+				at.word, escaped)
+		}
 	}
 }
 
