@@ -267,7 +267,7 @@ func findLinesInForce(statements []config.Statement) (all []*config.Statement) {
 	index := map[position]int{}
 	for i := range statements {
 		s := &statements[i]
-		if k := s.Keyword; (k.Side == config.Anywhere && len(k.Needs) == 0) || s.AsksValue() {
+		if k := s.Keyword; (k.Side == config.Anywhere && len(k.Needs) == 0 && k.Awaits == 0) || s.AsksValue() {
 			continue
 		}
 		if s.WhyIgnored() != "" {
