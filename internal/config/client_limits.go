@@ -37,9 +37,9 @@ func lacksEntrysConnMax(v *state.View, s *state.Service) bool {
 	})
 }
 
-// lacksEntrysLimit reports whether s has no client_conn_max, but gets clients from a service that has one.
+// lacksEntrysLimit reports whether s has servers and no client_conn_max, but gets clients from a service that has one.
 func lacksEntrysLimit(v *state.View, s *state.Service) bool {
-	return s.ClientLimits.ConnMax == 0 && slices.ContainsFunc(v.Services, func(from *state.Service) bool {
+	return s.ClientLimits.ConnMax == 0 && s.HasServers() && slices.ContainsFunc(v.Services, func(from *state.Service) bool {
 		return from.ClientLimits.ConnMax > 0 && from.Listen.Text != "" && slices.Contains(v.Reachable(from), s)
 	})
 }

@@ -163,7 +163,7 @@ func TestAnIdleCommandIsRefusedWithStoredConfigToo(t *testing.T) {
 }
 
 func TestATargetDeclinesItsEntrysLimitByCommandAndInConfig(t *testing.T) {
-	p := running(t, "service a; listen 80; http; route a.test b; service b; server a 10.0.0.2:80; service c; listen 81; server a 10.0.0.3:80")
+	p := running(t, "service a; listen 80; http; route a.test b; route d.test d; service d; respond 404; service b; server a 10.0.0.2:80; service c; listen 81; server a 10.0.0.3:80")
 	machine := state.New()
 	machine.Apply(state.Command{Ops: append([]state.Op{state.SetLevel{Level: state.BaseLevel}}, p.Ops...)})
 	run := func(command string) bool {
