@@ -323,7 +323,7 @@ func (f *fileParser) countRestrictions(first int) {
 			if s.IsRestriction() || s.Keyword.Name == "service" {
 				clear(f.restricted)
 			}
-		case s.IsRestriction() && len(s.Args) > 0:
+		case s.IsRestriction():
 			if f.restricted == nil {
 				f.restricted = map[string]map[string]bool{}
 			}

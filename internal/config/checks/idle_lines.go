@@ -334,7 +334,7 @@ func (c *checkRun) routeRestrictsMore(r state.Route, other *state.Service) bool 
 	return isRefusal(r.OwnAnswer()) || c.restrictsMore(c.View.Target(r), other)
 }
 
-// UnusedDefaults returns the verdicts on the lines of each `defaults` that no service follows.
+// unusedDefaults returns the verdicts on the lines of each `defaults` that no service follows.
 func unusedDefaults(statements []config.Statement) (all []*verdict) {
 	for i := range statements {
 		for _, line := range statements[i].UnusedDefaults {

@@ -160,7 +160,7 @@ func (c *checkRun) queue(s *state.Service) {
 	}
 }
 
-// transparent reports `transparent` on a system other than Linux, and warns if `source` overrides it.
+// transparent reports `transparent` on a system other than Linux.
 func (c *checkRun) transparent(s *state.Service) {
 	if s.Transparent && runtime.GOOS != "linux" {
 		c.errorf(position{s.Name, "transparent", 0},
