@@ -105,7 +105,7 @@ func answerOf(hosts []listedHost, node Node, v *state.View, s *state.Service, d 
 	a := answer{
 		targets:   map[netip.AddrPort]state.Target{},
 		failed:    map[string]bool{},
-		hasFailed: sync.OnceValue(func() map[int]bool { return node.Failed(s) }),
+		hasFailed: sync.OnceValue(func() map[int]bool { return failedIn(node, s) }),
 		isRefused: func(t state.Target) bool { return rules.Refusal(s, endpoint(t)) != nil },
 	}
 	var absence error

@@ -29,7 +29,7 @@ type answer struct {
 	failed map[string]bool
 	err    error // why targets may be missing, or nil
 
-	hasFailed func() map[int]bool     // see Node.Failed
+	hasFailed func() map[int]bool     // see failedIn
 	isRefused func(state.Target) bool // see config.AddressRules
 }
 

@@ -13,3 +13,13 @@ type Node interface {
 	// show that while there is no quorum.
 	Failed(s *state.Service) map[int]bool
 }
+
+// failedIn returns the slots of the servers of s that lose their address with their name. With single_primary
+// there are none: the failure is forgotten with the address, so a former primary would return as a new server,
+// and get writes beside its successor.
+func failedIn(node Node, s *state.Service) map[int]bool {
+	if s.Health.SinglePrimary {
+		return nil
+	}
+	return node.Failed(s)
+}

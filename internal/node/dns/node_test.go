@@ -102,6 +102,25 @@ func TestOnlyAFailedServerWithoutANameLosesItsAddress(t *testing.T) {
 	}
 }
 
+// A former primary that lost its address would return as a new server, and get writes beside its successor.
+func TestSinglePrimaryKeepsTheVerdictOfAServerWithoutAName(t *testing.T) {
+	for isSingle, want := range map[bool]string{true: "10.0.0.1", false: "withdrawn"} {
+		z := newZone(t, 5, "db1=10.0.0.1", "db2=10.0.0.2")
+		z.must(
+			state.Set{Option: state.OptSinglePrimary, Value: state.Bool(isSingle)},
+			state.SetServer{Fields: state.FieldDown, Server: state.Server{Down: state.Down{Since: 1, Reason: "connection refused"}}},
+		)
+		z.name("db1", noSuchName)
+		z.name("db2", "10.0.0.2")
+		z.here.fail(0)
+		z.round()
+		z.want("the name has gone", want+" 10.0.0.2")
+		if isDown := z.machine.View().Services[0].Servers[0].Down.Since != 0; isDown != isSingle {
+			t.Errorf("single_primary %v: got down %v, want %[1]v", isSingle, isDown)
+		}
+	}
+}
+
 func TestAServerReturnsWithItsNameAndStaysDisabled(t *testing.T) {
 	for _, address := range []string{"10.0.0.1", "2001:db8::2"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -178,6 +197,20 @@ func TestAFailedTargetLeavesAtTheFirstMiss(t *testing.T) {
 		r.here.fail()
 		r.say("app", "10.0.0.2 10.0.0.3")
 		r.after(1, "- - 10.0.0.2 10.0.0.3")
+	})
+}
+
+func TestSinglePrimaryGivesAFailedTargetTheUsualTime(t *testing.T) {
+	inRegistry(t, threeSlots, func(r *registry) {
+		if err := r.propose(r.t.Context(), []state.Op{state.Set{Option: state.OptSinglePrimary, Value: state.Bool(true)}}); err != nil {
+			r.t.Fatal(err)
+		}
+		r.say("app", "10.0.0.1 10.0.0.2")
+		r.after(1, "- 10.0.0.1 10.0.0.2")
+		r.here.fail(1)
+		r.say("app", "10.0.0.2")
+		r.after(1, "- 10.0.0.1 10.0.0.2")
+		r.after(missesToLeave, "- - 10.0.0.2")
 	})
 }
 

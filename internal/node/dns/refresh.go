@@ -192,7 +192,7 @@ func (r *Refresher) refresh(ctx context.Context, s *state.Service) {
 // movesAfter returns the operations that give the servers in slots the addresses in the answers.
 func (r *Refresher) movesAfter(s *state.Service, slots []Server, answers map[string][]netip.Addr) (moves []state.Op) {
 	rules := config.NewAddressRules(r.node.Local(), r.view())
-	failed := sync.OnceValue(func() map[int]bool { return r.node.Failed(s) })
+	failed := sync.OnceValue(func() map[int]bool { return failedIn(r.node, s) })
 	move := func(sl Server, to netip.Addr) {
 		moves = append(moves, state.UpdateServerIP{Service: s.Name, Index: sl.index, Was: sl.Address, To: to})
 	}
