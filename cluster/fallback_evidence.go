@@ -30,6 +30,7 @@ type Fallback struct {
 	replica    *replica
 	propose    func(context.Context, state.Command) (state.Result, error)
 	salvage    func(*state.View, state.Command) ([]state.Op, error)
+	opText     func(state.Op) string
 	startedAt  time.Time      // when this process opened the cluster port
 	statusSet  wait.Broadcast // sent when SetStatus changes this node's FallbackStatus
 	log        *slog.Logger

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -289,7 +290,7 @@ func (f *Fallback) Keep(c state.Command) error {
 		return fmt.Errorf("force: %w", err)
 	}
 	if !IsObservation(c) {
-		f.log.Warn("a change was forced without a quorum", "by", c.By, "change", commandText(c), "waiting", f.Forced())
+		f.log.Warn("a change was forced without a quorum", "by", c.By, "change", f.commandText(c), "waiting", f.Forced())
 	}
 	f.viewChanged()
 	return nil
@@ -351,9 +352,9 @@ func (f *Fallback) proposeFirstForced(ctx context.Context) bool {
 	}
 	f.replica.forced.drop(c)
 	if res.Err != nil {
-		f.log.Warn("a forced change is dropped: it does not apply any more", "by", c.By, "change", commandText(c), "err", res.Err)
+		f.log.Warn("a forced change is dropped: it does not apply any more", "by", c.By, "change", f.commandText(c), "err", f.errorText(c, res.Err))
 	} else {
-		f.log.Info("forced change committed", "by", c.By, "change", commandText(c))
+		f.log.Info("forced change committed", "by", c.By, "change", f.commandText(c))
 	}
 	f.viewChanged()
 	return true
@@ -399,7 +400,7 @@ func (f *Fallback) commitForced(ctx context.Context, c state.Command) (state.Res
 }
 
 // commandText describes a command for a log message, leaving out its bookkeeping operations.
-func commandText(c state.Command) string {
+func (f *Fallback) commandText(c state.Command) string {
 	text := ""
 	for _, o := range c.Ops {
 		switch o.(type) {
@@ -409,7 +410,23 @@ func commandText(c state.Command) string {
 		if text != "" {
 			text += "; "
 		}
-		text += o.String()
+		text += f.publicText(o)
 	}
 	return text
+}
+
+// errorText describes the rejection of c for a log message. err quotes the operation that has failed.
+func (f *Fallback) errorText(c state.Command, err error) string {
+	text := err.Error()
+	for _, o := range c.Ops {
+		text = strings.Replace(text, o.String(), f.publicText(o), 1)
+	}
+	return text
+}
+
+func (f *Fallback) publicText(o state.Op) string {
+	if f.opText == nil {
+		return o.String()
+	}
+	return f.opText(o)
 }

@@ -174,6 +174,16 @@ func TestForcedChangesHappenOnce(t *testing.T) {
 	})
 }
 
+func TestADroppedChangeIsLoggedWithItsPublicWords(t *testing.T) {
+	f := &Fallback{opText: func(o state.Op) string { return strings.ReplaceAll(o.String(), "hunter2", "...") }}
+	rule := state.HeaderRule{Action: state.HeaderSet, Name: "X-Key", Value: "hunter2"}
+	c := state.Command{Ops: []state.Op{state.SetHeader{Service: "gone", Rule: rule}}}
+	got := f.errorText(c, state.New().Apply(c).Err)
+	if strings.Contains(got, "hunter2") || !strings.Contains(got, `no service "gone"`) {
+		t.Errorf("got %q, want the reason without the secret", got)
+	}
+}
+
 func FuzzForced(f *testing.F) {
 	for n := range 3 {
 		var all []state.Command

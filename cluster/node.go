@@ -72,7 +72,9 @@ type Config struct {
 	// preserve the parts of that change which must not be lost. It may be called again for the same
 	// change, and may be nil.
 	Salvage func(v *state.View, rejected state.Command) ([]state.Op, error)
-	Log     *slog.Logger
+	// OpText returns an operation as the log may show it; nil: whole.
+	OpText func(state.Op) string
+	Log    *slog.Logger
 	// Network carries the traffic between the nodes; nil: the operating system's sockets.
 	Network Network
 	// Device is the disk under Dir; nil: the real one.

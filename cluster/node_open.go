@@ -187,7 +187,7 @@ func (n *Node) buildParts() {
 	n.Fallback = &Fallback{
 		core: core, self: n.Self, leaders: n.leaders, peers: n.peers, peerList: list, generation: n.generation,
 		timeout: n.timeout, mux: n.mux, gossip: n.gossip, store: n.store, replica: n.replica,
-		removal: &n.removal, propose: n.Propose, salvage: n.cfg.Salvage, startedAt: n.startedAt, log: n.log,
+		removal: &n.removal, propose: n.Propose, salvage: n.cfg.Salvage, opText: n.cfg.OpText, startedAt: n.startedAt, log: n.log,
 	}
 	n.Transfers.pairEvidence = n.Fallback.PeerEvidence
 	n.moveLog.pairEvidence = n.Fallback.PeerEvidence

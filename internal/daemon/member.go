@@ -180,6 +180,7 @@ func (d *daemon) newMember(plan *config.Plan) (m *member, announcer holder.Annou
 		AfterTransfer: m.afterTransfer,
 		CannotFound:   d.file.newStateRefusal(),
 		Salvage:       d.revisions.Salvage,
+		OpText:        config.PublicOp,
 		Network:       d.host.Cluster,
 		Device:        d.host.Disk,
 		Unreplicated:  func() state.Command { return d.proxy.UnreplicatedAffinity() },

@@ -70,3 +70,19 @@ func TestADrainedAnycastNodeRestartsWithoutAQuorum(t *testing.T) {
 		w.reunite()
 	})
 }
+
+func TestTheLogHasOnlyThePublicWordsOfAForcedChange(t *testing.T) {
+	inWorld(t, survivor, false, func(w *world) {
+		w.works("http")
+		w.works("header request set X-Key hunter2")
+		w.works("tracking 77")
+		w.reunite()
+		log := w.log.String()
+		for line := range strings.Lines(log) {
+			if strings.Contains(line, "hunter2") {
+				t.Errorf("the log has the secret: %s", line)
+			}
+		}
+		w.wantIn("the log", log, "forced change committed", "header request set X-Key", `change="tracking 77"`)
+	})
+}
