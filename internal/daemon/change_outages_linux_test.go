@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"io"
 	"net"
 	"strings"
 	"testing"
@@ -95,6 +96,37 @@ func TestTriesChangeNoServerAndHoldUpNoCommand(t *testing.T) {
 			t.Errorf("the tries have turned\n%sinto\n%s", before, got)
 		}
 	})
+}
+
+func TestAChangeUndoesNoCommandThatCameDuringItsTries(t *testing.T) {
+	for list, wantsRefusal := range map[string]bool{"1": true, "2": false} {
+		t.Run(list, func(t *testing.T) {
+			inWorld(t, single, true, func(w *world) {
+				w.startLiveServer()
+				w.writeFile(liveSite, "acl 1 deny 10.0.0.1 / acl 1 deny 10.0.0.2 / client_acl 1")
+				w.works("reload")
+				slow, err := net.Listen("tcp", w.expand("127.0.0.1:$PORT2"))
+				if err != nil {
+					w.t.Fatal(err)
+				}
+				defer slow.Close()
+				w.writeFile(liveSite, "acl 1 deny 10.0.0.2 / client_acl 1", "health redis / health_port $PORT2 / health_timeout 60")
+				reply := make(chan string)
+				go func() { reply <- w.onSocket("reload", noUpload) }()
+				try, err := slow.Accept()
+				if err != nil {
+					w.t.Fatal(err)
+				}
+				defer try.Close()
+				w.works("acl " + list + " deny 10.0.0.66")
+				io.WriteString(try, "+PONG\r\n")
+				if got := <-reply; strings.HasPrefix(got, control.Refusal) != wantsRefusal {
+					w.t.Errorf("got %q, want a refusal: %v", got, wantsRefusal)
+				}
+				w.replies("acl "+list, "10.0.0.66")
+			})
+		})
+	}
 }
 
 func TestAReloadTriesWithTheProgramsOfTheNewFile(t *testing.T) {
