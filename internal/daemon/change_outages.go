@@ -180,7 +180,7 @@ func (m *member) tryOnHolder(ctx context.Context, c state.Command, request tries
 	reply, err := m.node.QueryWithin(asking, limit, node.ID.String(), triesQuery+string(line)+"\n", m.requestFor(c))
 	var results []outage.Result
 	if err != nil || json.Unmarshal(reply, &results) != nil || len(results) != len(request.Services) {
-		// err is left out, because a node that does not know the query quotes all of it.
+		// err is left out, because a node that does not know the query only quotes its beginning.
 		return nil, fmt.Errorf("%s has not tried the servers", displayName(node, m.node.Status().Members))
 	}
 	return results, nil
