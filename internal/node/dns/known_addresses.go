@@ -70,6 +70,27 @@ func KeepAddresses(file, now *state.View) (*state.View, error) {
 	return FillAddresses(v, now, now)
 }
 
+// KeepWithdrawn returns the settings of a backup without the addresses that its servers have lost in now. Such
+// an address may have another owner, and if that answers, no lookup withdraws the address again.
+func KeepWithdrawn(backup, now *state.View) (*state.View, error) {
+	var ops []state.Op
+	for _, s := range backup.Services {
+		have := config.ServiceOrEmpty(now, s.Name)
+		for _, sl := range Servers(s) {
+			at := Server{s.Numbers.Of(sl.index), sl.Server}.counterpart(have)
+			if at != nil && at.Host == sl.Host && at.IP == state.Withdrawn {
+				ops = append(ops, state.SetServer{
+					Service: s.Name,
+					Index:   sl.index,
+					Fields:  state.FieldAddress,
+					Server:  state.Server{Address: at.Address},
+				})
+			}
+		}
+	}
+	return backup.Preview(state.Command{Ops: ops})
+}
+
 // StillListed returns the operations that give the servers of a plan the addresses that they have in now,
 // where their names still have those. So the order of a name's records moves no server.
 func StillListed(plan *config.Plan, now *state.View) (ops []state.Op) {

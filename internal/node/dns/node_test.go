@@ -156,6 +156,21 @@ func TestNoMergeBringsAWithdrawnAddressBack(t *testing.T) {
 	}
 }
 
+func TestARestoreKeepsAWithdrawal(t *testing.T) {
+	z := newZone(t, 5, "www=10.0.0.1", "app=10.0.1.1")
+	backup := z.machine.View()
+	z.name("www", noSuchName)
+	z.name("app", "10.0.1.2")
+	z.here.fail(0)
+	z.round()
+	restored, err := KeepWithdrawn(backup, z.machine.View())
+	if err != nil {
+		t.Fatal(err)
+	}
+	z.must(state.Diff(z.machine.View(), restored)...)
+	z.want("after the restore", "withdrawn 10.0.1.1")
+}
+
 func TestAPinnedServerKeepsItsAddress(t *testing.T) {
 	z := newZone(t, 0, "www=10.0.0.1")
 	z.unresolved = map[string]bool{"www": true}
