@@ -16,7 +16,7 @@ import (
 func ParseRestrictedPath(text string) (string, error) {
 	path, err := normalizeRestrictedPath(text)
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("%.80q: %w", text, err)
 	}
 	// Normalizing has removed any final slash, so the path has a new end, which must be valid too.
 	if _, err := unescapeRestrictedPath(cmp.Or(path, "/")); err != nil {
@@ -30,13 +30,13 @@ func ParseRestrictedPath(text string) (string, error) {
 func normalizeRestrictedPath(text string) (string, error) {
 	switch {
 	case strings.HasPrefix(text, "="):
-		return "", fmt.Errorf("%.80q: a restriction also covers all below its path, since servers run /a.php for /a.php/b: leave out the =", text)
+		return "", errors.New("a restriction also covers all below its path, since servers run /a.php for /a.php/b: leave out the =")
 	case !strings.HasPrefix(text, "/"):
-		return "", fmt.Errorf("%.80q does not begin with /", text)
+		return "", errors.New("the path does not begin with /")
 	}
 	plain, err := unescapeRestrictedPath(text)
 	if err != nil {
-		return "", fmt.Errorf("%.80q: %w", text, err)
+		return "", err
 	}
 	var word strings.Builder
 	for _, r := range plain {

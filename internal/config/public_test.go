@@ -172,6 +172,18 @@ func TestAValueWithAnUnknownVariableIsHiddenWhereverItComesFrom(t *testing.T) {
 	}
 }
 
+func TestARefusedOpenPathIsHidden(t *testing.T) {
+	for _, path := range []string{"/hook?Token-1", "=/hook?Token-1", "=Token-1"} {
+		_, err := ParseReader("pen.conf", strings.NewReader("auth basic /users except "+path))
+		if err == nil || !strings.Contains(err.Error(), path) {
+			t.Fatalf("%s: got %v, want the path for the requester", path, err)
+		}
+		if got := SecretsOf(nil).HideError(err); strings.Contains(got, "Token") {
+			t.Errorf("%s: got %q, want no secret", path, got)
+		}
+	}
+}
+
 func TestARefusedOptionIsPrintedWithoutItsSecrets(t *testing.T) {
 	line, err := ParseArgs([]string{"-O", "header request set K pa$ecret", "-O", "http", "80"})
 	if err != nil {
