@@ -48,9 +48,10 @@ func (n dnsNode) Failed(s *state.Service) map[int]bool {
 }
 
 // mayBeRemoved reports whether a server has failed as one does that no longer exists. A replica is known
-// to answer.
+// to answer, and a server whose failed check is ignored still has clients.
 func mayBeRemoved(s *proxy.ServerStats) bool {
-	return (s.Down.Since != 0 && !health.WrongRole(s.Down.Reason)) || s.FailedAt != 0
+	isOutByCheck := s.Down.Since != 0 && s.Skipped && !health.WrongRole(s.Down.Reason)
+	return isOutByCheck || s.FailedAt != 0
 }
 
 // proposeFromDNS proposes what follows from a lookup.
