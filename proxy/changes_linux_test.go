@@ -41,6 +41,7 @@ func newChangeRig(t *testing.T) *changeRig {
 	s.words = strings.NewReplacer(
 		"; ", "\n",
 		"FRONT", "listen "+s.port+"\nssl_certificate "+file("site.pem", root.Issue("a.test").Both()),
+		"PLAIN", "listen "+s.port,
 		"INNER", "listen "+refusing(t),
 		"REQUIRE", "ssl_client_certificate require\nssl_ca_file "+file("ca.pem", root.PEM()),
 		"USERS", file("users", []byte("ann:"+secretHash)),
@@ -167,13 +168,7 @@ func (c *stranger) send() {
 // receive waits for the end of the response, and returns its body, after its status if that is HTTP/1.
 func (c *stranger) receive() (answer string) {
 	if !c.isHTTP2() {
-		r, err := http.ReadResponse(c.in, nil)
-		if err != nil {
-			return "closed"
-		}
-		defer r.Body.Close()
-		body, _ := io.ReadAll(r.Body)
-		return fmt.Sprint(r.StatusCode, " ", string(body))
+		return readAnswer(c.in)
 	}
 	const data, headers, reset, endStream = 0, 1, 3, 1
 	for {
@@ -190,6 +185,17 @@ func (c *stranger) receive() (answer string) {
 			return answer
 		}
 	}
+}
+
+// readAnswer returns the status and the body of an HTTP/1 response.
+func readAnswer(in *bufio.Reader) string {
+	r, err := http.ReadResponse(in, nil)
+	if err != nil {
+		return "closed"
+	}
+	defer r.Body.Close()
+	body, _ := io.ReadAll(r.Body)
+	return fmt.Sprint(r.StatusCode, " ", string(body))
 }
 
 // strangersAcross connects strangers under one configuration, and lets each ask for the secret under the next.
@@ -336,6 +342,29 @@ func TestAWaitingClientIsDecidedAgain(t *testing.T) {
 				return s.Stats("a").Used == 0 && s.engine.runningLoops()[0].pool.heldBuffers.Load() == 0
 			})
 		})
+	}
+}
+
+func TestAClientWhoseHelloIsAwaitedGetsTheNewRules(t *testing.T) {
+	const app = "; route * app; service app; SECRET"
+	s := newChangeRig(t)
+	for after, want := range map[string]string{
+		"PLAIN; http; auth basic USERS" + app:  "401",
+		"PLAIN; http; path /secret deny" + app: "403",
+		"PLAIN; http; SECRET; maintenance":     "503",
+		"FRONT; http; auth basic USERS" + app:  "closed",
+		"PLAIN; http" + app:                    "200 secret",
+		"PLAIN" + app:                          "200 secret",
+	} {
+		s.configure("PLAIN; route b.test app; service app; SECRET")
+		c := dial(t, s.port)
+		s.awaitPhase(phaseClientHello, 1)
+		s.configure(after)
+		io.WriteString(c, secretRequest)
+		if got := readAnswer(bufio.NewReader(c)); !strings.HasPrefix(got, want) {
+			t.Errorf("got %q, want %q from: %s", got, want, after)
+		}
+		c.Close()
 	}
 }
 
