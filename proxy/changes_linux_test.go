@@ -9,10 +9,12 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -392,6 +394,46 @@ func TestAWaitingRequestGetsOnlyTheNewRulesAndCountsOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAWaitingRequestTakesNoNewRulesToARemovedServer(t *testing.T) {
+	for name, c := range map[string]struct{ server, want string }{
+		"removed": {"SECRET", "200 secret /secret [new] []"},
+		"kept":    {"server 0 FULL", "200 full [new]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path, fd := crowded(t)
+			s := newChangeRig(t)
+			s.configure("FRONT; http; header request add X-Rule old; server 0 " + path)
+			client := s.connect("http/1.1", func() {})
+			defer client.Close()
+			client.send()
+			s.awaitPhase(phaseBacklogFull, 1)
+			s.configure("FRONT; http; header request add X-Rule new; " + strings.ReplaceAll(c.server, "FULL", path))
+			serveAt(t, fd, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "full ", r.Header["X-Rule"]) })
+			if got := client.receive(); got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+// serveAt serves HTTP at a listening socket until the test ends.
+func serveAt(t *testing.T, fd int, handler http.HandlerFunc) {
+	own, err := syscall.Dup(fd)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := os.NewFile(uintptr(own), "listener")
+	defer file.Close()
+	ln, err := net.FileListener(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &http.Server{Handler: handler}
+	var serving sync.WaitGroup
+	serving.Go(func() { server.Serve(ln) })
+	t.Cleanup(func() { server.Close(); serving.Wait() })
 }
 
 func TestAChangeCostsAWaitingRequestNeitherItsTurnNorItsVerdict(t *testing.T) {

@@ -46,11 +46,12 @@ func (l *loop) decideQueuedAgain() {
 	}
 }
 
-// mayKeepSelection reports whether the access lists let c go on with its selection.
+// mayKeepSelection reports whether c may go on with its selection. The access lists must allow that, and a
+// reserved server must still be configured, since the new rules were not written for a removed one.
 func (c *conn) mayKeepSelection() bool {
 	servers := c.frontend.backend
 	if c.server != nil {
-		return servers.Admits(c.server, c.client)
+		return servers.Server(c.server.Index()) == c.server && servers.Admits(c.server, c.client)
 	}
 	return servers.Permits(servers.Spec().ClientACL, c.client)
 }
