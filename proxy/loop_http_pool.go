@@ -75,11 +75,10 @@ func (l *loop) watchServerConn(s *serverConn) sock.Errno {
 	return err
 }
 
-// read reads from the socket, through TLS if the connection uses it. See tlsSocket.recv for
-// untilEAGAIN.
-func (s *serverConn) read(b []byte, untilEAGAIN bool) (int, sock.Errno) {
+// read reads from the socket, through TLS if the connection uses it.
+func (s *serverConn) read(b []byte) (int, sock.Errno) {
 	if s.tls != nil {
-		return s.tls.recv(b, untilEAGAIN)
+		return s.tls.recv(b, true)
 	}
 	return sock.Recv(s.fd, b)
 }
@@ -162,7 +161,7 @@ func (s *serverConn) isSilent() bool {
 		return s.isReusable()
 	}
 	var b [1]byte
-	_, err := s.read(b[:], true)
+	_, err := s.read(b[:])
 	return err == syscall.EAGAIN
 }
 

@@ -145,16 +145,6 @@ func offersHTTP(protocols []byte) bool {
 	return false
 }
 
-// listsClose reports whether the value of a Connection field has the option "close".
-func listsClose(options []byte) bool {
-	for option := range bytes.SplitSeq(options, []byte(",")) {
-		if equalFold(trimBlanks(option), "close") {
-			return true
-		}
-	}
-	return false
-}
-
 // isConnectionLogin reports whether credentials or a list of challenges have a scheme that
 // authenticates the connection instead of the request (RFC 4559).
 func isConnectionLogin(value []byte) bool {
