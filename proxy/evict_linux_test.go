@@ -5,7 +5,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -105,22 +104,6 @@ func TestWhoHasClosedGivesWayLongestFirst(t *testing.T) {
 	})
 }
 
-// vanish makes a client one to whose socket no packet comes: its kernel does not answer.
-func vanish(t *testing.T, c syscall.Conn) {
-	t.Helper()
-	raw, err := c.SyscallConn()
-	if err != nil {
-		t.Fatal(err)
-	}
-	raw.Control(func(fd uintptr) {
-		nothing := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
-		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &nothing})
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // Somebody has just said something when it vanishes, and others come at once, as when a wireless
 // network starts again.
 func TestWhoDoesNotAnswerGivesWay(t *testing.T) {
@@ -133,7 +116,7 @@ func TestWhoDoesNotAnswerGivesWay(t *testing.T) {
 		gone, open := s.dial(), s.dial()
 		asks(t, gone, greet)
 		asks(t, open, greet)
-		vanish(t, gone)
+		dropPackets(t, gone)
 		late := s.dial()
 		late.SetDeadline(time.Now().Add(reprobeAfter / 2))
 		asks(t, late, greet)
@@ -155,7 +138,7 @@ func TestTheSurveyEnds(t *testing.T) {
 		gone, open := s.dial(), s.dial()
 		asks(t, gone, greet)
 		asks(t, open, greet)
-		vanish(t, gone)
+		dropPackets(t, gone)
 		late := s.dial()
 		askedAfter := func() (seconds []int) {
 			for _, c := range s.Connections("") {

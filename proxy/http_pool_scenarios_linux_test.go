@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,10 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"pen/state"
-	"pen/test/lib/tier"
 )
 
 // poolScenarios are about what may go wrong when a server connection carries many requests.
@@ -180,19 +176,7 @@ var poolScenarios = []httpScenario{
 func (s *httpRig) sendToDeaf(v *rigSite, method string, body io.Reader, then func()) (got string) {
 	needNativeSockets(s.t)
 	s.awaitIdle()
-	raw, err := v.latest.Load().SyscallConn()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	raw.Control(func(fd uintptr) {
-		dropAll := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
-		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &dropAll})
-	})
-	if errors.Is(err, unix.EPERM) {
-		tier.Need(s.t, false, "the right to filter a socket")
-	} else if err != nil {
-		s.t.Fatal(err)
-	}
+	dropPackets(s.t, v.latest.Load())
 	reused := s.Stats("").HTTP.Reused
 	var sending sync.WaitGroup
 	sending.Go(func() { got = s.do(method, "/", body) })

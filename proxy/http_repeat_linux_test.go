@@ -42,7 +42,7 @@ func TestARequestIsRepeatedUnlessItsClientHasGivenUp(t *testing.T) {
 			s.set(state.OptTimeout, state.Int(tt.timeout))
 			client, server := s.answers("a.test/", http.StatusNoContent), <-asked
 			defer server.Close()
-			vanish(t, server)
+			dropPackets(t, server)
 
 			sent := time.Now()
 			io.WriteString(client, "PUT / HTTP/1.1\r\nHost: a.test\r\nContent-Length: 1\r\n\r\nx")

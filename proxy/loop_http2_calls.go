@@ -34,6 +34,9 @@ func (h *httpState) hasJoined() bool { return h.stream != nil && h.loopStream().
 
 // findBusy returns the oldest busy connection that the call c may use, and of which fits is true.
 func (l *loop) findBusy(c *conn, h *httpState, fits func(*http2Server) bool) *serverConn {
+	if !sock.Native { // nothing would show that an abandoned call is held up, see noteAbandoned
+		return nil
+	}
 	// Withholding keeps its record by call, so a further call could outlast the record of its socket.
 	if len(h.session.serverConns) == 0 || h.needsNewConn() || len(l.withholding.conns) > 0 {
 		return nil
@@ -52,12 +55,12 @@ func (l *loop) findBusy(c *conn, h *httpState, fits func(*http2Server) bool) *se
 }
 
 // joinBusy sends the call c over a busy connection to the server that was selected for it, and reports
-// whether there was one. A silent connection is trusted no longer than an idle one, since a firewall may
-// have forgotten it.
+// whether there was one. No call joins a long one. That connection may have been silent for so long that a
+// firewall has forgotten it, and the long call would be lost with the new one, see noteAbandoned.
 func (l *loop) joinBusy(c *conn) bool {
 	h := l.http.at(c.index)
 	s := l.findBusy(c, h, func(s *http2Server) bool {
-		return l.tick < s.heardAt+ticks(serverIdleTime) && s.HasRoomFor(h.head(c))
+		return s.OldestAge(l.now) < serverIdleTime && s.HasRoomFor(h.head(c))
 	})
 	if s == nil {
 		return false
@@ -139,8 +142,9 @@ func (l *loop) beginCall(c *conn, h *httpState) {
 		s.key, _ = h.poolKey(c.frontend, c.server)
 		h.session.serverConns = append(h.session.serverConns, s)
 	}
-	stream.call = protocol.Open(c, h.head(c))
+	stream.call = protocol.Open(c, h.head(c), l.now)
 	stream.callStart = protocol.outputEnd()
+	stream.callEnd = 0
 	c.half[serverSide].flags |= speaksHTTP2 | readUntilEAGAIN | noDelay | unsentLimited
 }
 
@@ -151,6 +155,9 @@ func (l *loop) endCall(c *conn, h *httpState) {
 		return
 	}
 	s, protocol, serverHalf := h.server, h.server.http2, &c.half[serverSide]
+	if protocol.calls > 1 && h.call().AwaitsResponse() {
+		l.noteAbandoned(c, s)
+	}
 	h.call().Close()
 	h.loopStream().call = nil
 	serverHalf.flags &^= speaksHTTP2
@@ -170,7 +177,7 @@ func (l *loop) endCall(c *conn, h *httpState) {
 	at := slices.Index(session.serverConns, s)
 	session.serverConns = slices.Delete(session.serverConns, at, at+1)
 	protocol.session = nil
-	if protocol.heardAt == 0 {
+	if protocol.socket.read == 0 {
 		l.wakeJoiners(session)
 	}
 }
@@ -216,10 +223,16 @@ func (l *loop) withholdsCalls(s *serverConn) bool {
 // back what the kernel has; the reset of a stream would arrive behind it.
 func (l *loop) cutCalls(c *conn, why Cause) {
 	if l.sharesServerSocket(c) {
-		s := l.http.at(c.index).server
-		s.http2.cut = why
-		l.markServerDirty(s)
+		l.cutConnection(l.http.at(c.index).server, why)
 	}
+}
+
+// cutConnection stops writing to s, and has its calls cut off in this turn. The first cause counts.
+func (l *loop) cutConnection(s *serverConn, why Cause) {
+	if s.http2.cut == causeUnset {
+		s.http2.cut = why
+	}
+	l.markServerDirty(s)
 }
 
 func (l *loop) cutRemainingCalls(s *serverConn) {

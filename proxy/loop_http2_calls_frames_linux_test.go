@@ -30,6 +30,7 @@ type frameLink struct {
 
 // newFrameLinks starts a service whose server passes its connections to the test, after their preface.
 func newFrameLinks(t *testing.T, opts Options) (s *testProxy, accept func() frameLink) {
+	needNativeSockets(t) // for calls to share a connection
 	links, done := make(chan duplex, 100), make(chan struct{})
 	s = newUnstartedProxy(t, opts, 0, startServer(t, loopback, func(c duplex) {
 		if _, err := io.CopyN(io.Discard, c, int64(len(http2.ClientPreface))); err == nil {
@@ -189,31 +190,17 @@ func TestACutOffServerGetsNoBufferedFrame(t *testing.T) {
 
 // A reset of the stream would arrive behind what the kernel has.
 func TestACutOffServerGetsNoFrameFromTheKernel(t *testing.T) {
-	needNativeSockets(t)
-	for name, before := range map[string]func(*testProxy, *frameClient){
-		"of an open call": func(*testProxy, *frameClient) {},
-		"of a cancelled call": func(s *testProxy, c *frameClient) {
-			c.WriteRSTStream(3, http2.ErrCodeCancel)
-			eventually(s.t, "one call is left", func() bool { return s.Servers("")[0].Conns == 1 })
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s, c, link := twoCalls(t, Options{})
-			sent := fillKernel(s, c)
-			before(s, c)
-			want := s.Servers("")[0].Conns
-			if got := s.engine.endServerConns(s.frontend(""), func(c *loopConn) bool { return c.reachesServer() }, ServerDown, 0); got != want {
-				t.Errorf("ended %d calls, want %d", got, want)
-			}
-			if data, err := link.rest(); data >= sent || !errors.Is(err, syscall.ECONNRESET) {
-				t.Errorf("the server got %d of %d bytes and %v, want a part and a reset", data, sent, err)
-			}
-		})
+	s, c, link := twoCalls(t, Options{})
+	sent := fillKernel(s, c)
+	if got := s.engine.endServerConns(s.frontend(""), func(c *loopConn) bool { return c.reachesServer() }, ServerDown, 0); got != 2 {
+		t.Errorf("ended %d calls, want 2", got)
+	}
+	if data, err := link.rest(); data >= sent || !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the server got %d of %d bytes and %v, want a part and a reset", data, sent, err)
 	}
 }
 
 func TestABufferedFrameWaitsForTheLease(t *testing.T) {
-	needNativeSockets(t)
 	for name, resumes := range map[string]bool{"the node resumes": true, "the node gives up": false} {
 		t.Run(name, func(t *testing.T) {
 			s, c, link := twoCalls(t, Options{Virtual: onVirtual})
@@ -238,7 +225,6 @@ func TestABufferedFrameWaitsForTheLease(t *testing.T) {
 }
 
 func TestACallBehindAnothersBytesDoesNotBlameItsServer(t *testing.T) {
-	needNativeSockets(t)
 	s, c, link := twoCalls(t, Options{})
 	s.set(state.OptTimeout, state.Int(1))
 	fillKernel(s, c)

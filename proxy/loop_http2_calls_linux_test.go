@@ -37,6 +37,7 @@ type callOptions struct {
 type linkKey struct{}
 
 func newCallRig(t *testing.T, o callOptions) *callRig {
+	needNativeSockets(t) // for calls to share a connection
 	ln, err := net.Listen("tcp", loopback)
 	if err != nil {
 		t.Fatal(err)
@@ -365,19 +366,20 @@ func TestABurstOfCallsRespectsTheServersLimit(t *testing.T) {
 }
 
 // A firewall may have forgotten such a connection.
-func TestACallDoesNotJoinASilentConnection(t *testing.T) {
+func TestACallDoesNotJoinALongOne(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for serverIdleTime")
 	}
 	s := newCallRig(t, callOptions{})
 	c := s.grpcClient()
-	silent := c.open("/echo")
+	long := c.open("/echo")
 	time.Sleep(serverIdleTime + 2*tickLength)
-	if c.open("/echo").link == silent.link {
-		t.Error("the call has joined the silent connection")
+	long.echoes(1)
+	young := c.open("/echo")
+	if young.link == long.link {
+		t.Error("the call has joined the long one")
 	}
-	silent.echoes(1)
-	if c.open("/echo").link != silent.link {
-		t.Error("the call has not joined the connection that has answered")
+	if c.open("/echo").link != young.link {
+		t.Error("the call has not joined the young one")
 	}
 }

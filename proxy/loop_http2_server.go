@@ -27,7 +27,8 @@ type http2Server struct {
 	bearer  *conn // the call against which the connection's buffers count, see bearsServerBuffers
 	cut     Cause // why the server must get nothing more, see cutCalls; usually causeUnset
 
-	heardAt  tick  // when the server last sent something
+	abandoned abandonedCalls
+
 	sent     int64 // bytes of frames that the socket has taken
 	callsEnd int64 // the value of sent at which all frames with the calls' own bytes will have left
 	isDirty  bool  // the connection is in loop.dirtyServers
@@ -146,7 +147,6 @@ func (l *loop) receiveFromServer(s *http2Server) int {
 		socket.shortRead()
 	}
 	socket.read += uint64(n)
-	s.heardAt = l.tick
 	awaited := s.AwaitsSettings()
 	s.Receive(l.buf[:n], l.now)
 	if awaited && s.session != nil {
@@ -214,6 +214,7 @@ func (l *loop) sendCall(c *conn, b []byte) (int, sock.Errno) {
 		n += m
 		if m > 0 {
 			protocol.callsEnd = protocol.outputEnd()
+			h.loopStream().callEnd = protocol.callsEnd
 		}
 		blocked := errors.Is(err, http2.ErrWouldBlock)
 		if err != nil && !blocked && !errors.Is(err, http2.ErrReset) {

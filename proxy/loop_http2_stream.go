@@ -21,6 +21,7 @@ type loopStream struct {
 	// Only a gRPC call uses these fields.
 	call       *http2.Stream // the call's stream on its server connection; nil: it has none
 	callStart  int64         // the call's place on that connection, as a value of http2Server.sent
+	callEnd    int64         // the value of http2Server.sent at which the call's present bytes will have left
 	joinsUntil tick          // end of the call's wait for other calls' connects; 0: it has not waited
 	joined     bool          // the call has begun on a connection that carried other calls
 	rejoins    bool          // the call is repeated after its first refusal, and may join other calls again

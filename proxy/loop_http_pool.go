@@ -54,7 +54,7 @@ func (l *loop) watchServer(c *conn) sock.Errno {
 	}
 	h.server = s
 	if h.stream != nil && h.stream.IsGRPC() {
-		s.http2 = &http2Server{Conn: http2.NewClient(c.frontend.hasServerTLS())}
+		s.http2 = &http2Server{Conn: http2.NewClient(c.frontend.hasServerTLS(), l.now)}
 		l.beginCall(c, h)
 		sock.SetNoDelay(s.fd, true)
 	}

@@ -47,9 +47,9 @@ type clientEnd struct {
 }
 
 // NewClient returns the client's end of a connection. secure says whether the connection uses TLS.
-func NewClient(secure bool) *Conn {
+func NewClient(secure bool, now time.Time) *Conn {
 	c := new(Conn)
-	c.init(time.Time{})
+	c.init(now)
 	c.isClient = true
 	c.client = clientEnd{secure: secure, maxStreams: MaxStreams, maxHead: maxSharedHead, peakWindow: defaultWindow}
 	c.decoder.SetMaxStringLength(maxSkippedBlock)
@@ -68,6 +68,14 @@ func (c *Conn) AwaitsSettings() bool { return !c.settled && c.stage == running }
 // HasRoomFor reports whether a request with this HTTP/1.1 head can begin beside those in progress.
 func (c *Conn) HasRoomFor(head []byte) bool {
 	return c.hasRoom() && max(c.client.lastHead, headSize(head)) <= c.client.maxHead
+}
+
+// OldestAge returns for how long the first of the requests in progress has lasted, or 0 if there is none.
+func (c *Conn) OldestAge(now time.Time) time.Duration {
+	if len(c.streams) == 0 {
+		return 0
+	}
+	return now.Sub(c.origin) - c.streams[0].arrived
 }
 
 // Reusable reports whether the connection has no request in progress, and the earlier requests have
@@ -107,9 +115,11 @@ func (s *Stream) sharedWindow() int {
 
 // Open returns the stream for a new request, which begins with head. The caller must write the whole
 // request, including head, and close the stream.
-func (c *Conn) Open(owner any, head []byte) *Stream {
+func (c *Conn) Open(owner any, head []byte, now time.Time) *Stream {
+	c.advance(now)
 	s := freeStreams.Get().(*Stream)
 	c.open(s, unsentID)
+	s.arrived = c.now
 	c.client.lastHead = headSize(head)
 	s.Owner = owner
 	s.seen = true
@@ -145,3 +155,6 @@ func (s *Stream) ResetCode() (Code, bool) { return s.code, s.err != nil && s.cod
 
 // Refused reports whether the server has promised that it has not processed the request.
 func (s *Stream) Refused() bool { return s.err != nil && s.code == codeRefused }
+
+// AwaitsResponse reports whether the server may still act on the request, since it has not ended its response.
+func (s *Stream) AwaitsResponse() bool { return s.isOpen && !s.in.ended }

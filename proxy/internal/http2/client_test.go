@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	h2 "golang.org/x/net/http2"
 )
@@ -16,7 +17,7 @@ const (
 // call opens a stream at the client's end, and writes head to it.
 func (p *peer) call(head string) *Stream {
 	p.t.Helper()
-	s := p.conn.Open(nil, []byte(head))
+	s := p.conn.Open(nil, []byte(head), p.now)
 	_, err := write(s, head, whole)
 	p.must(err)
 	return s
@@ -25,7 +26,7 @@ func (p *peer) call(head string) *Stream {
 // settledServer returns a server whose SETTINGS have arrived, and whose connection has no stream.
 func settledServer(t *testing.T, settings ...h2.Setting) *peer {
 	p := newPeer(t)
-	p.conn = NewClient(true)
+	p.conn = NewClient(true, p.now)
 	p.conn.Sent(len(h2.ClientPreface))
 	equal(t, p.conn.AwaitsSettings(), true)
 	equal(t, p.hasRoom(), false)
@@ -58,7 +59,7 @@ func (p *peer) upload(s *Stream) (sent int) {
 
 func TestStreamIDsFollowTheOrderOfTheHeads(t *testing.T) {
 	p := settledServer(t)
-	late := p.conn.Open(nil, nil)
+	late := p.conn.Open(nil, nil, p.now)
 	early := p.call(smallHead)
 	_, err := write(late, smallHead, whole)
 	p.must(err)
@@ -108,6 +109,19 @@ func TestAnUnreadResponseKeepsNewRequestsAway(t *testing.T) {
 	equal(t, p.hasRoom(), false)
 	read(s, whole)
 	equal(t, p.hasRoom(), true)
+}
+
+func TestTheAgeIsThatOfTheOldestRequestInProgress(t *testing.T) {
+	p := settledServer(t)
+	p.now = p.now.Add(time.Hour)
+	equal(t, p.conn.OldestAge(p.now), 0)
+	first := p.call(smallHead)
+	p.now = p.now.Add(time.Second)
+	p.call(smallHead)
+	p.now = p.now.Add(time.Second)
+	equal(t, p.conn.OldestAge(p.now), 2*time.Second)
+	first.Close()
+	equal(t, p.conn.OldestAge(p.now), time.Second)
 }
 
 func TestWindowsGrowOnlyFromTheSharedReserve(t *testing.T) {
@@ -225,7 +239,7 @@ func TestAConnectionWithAShutWindowIsNotReusable(t *testing.T) {
 
 func TestGoAwayRefusesOnlyTheLaterStreams(t *testing.T) {
 	p := settledServer(t)
-	first, second, unsent := p.call(smallHead), p.call(smallHead), p.conn.Open(nil, nil)
+	first, second, unsent := p.call(smallHead), p.call(smallHead), p.conn.Open(nil, nil, p.now)
 	p.must(p.WriteGoAway(1, h2.ErrCodeNo, nil))
 	p.flush()
 	equal(t, [...]bool{first.Failed(), second.Refused(), unsent.Refused(), p.hasRoom()}, [...]bool{false, true, true, false})

@@ -236,14 +236,14 @@ func FuzzClient(f *testing.F) {
 			case action == 7:
 				frames = append(frames, p.frames()...)
 			case n >= 128 && len(held) < 4:
-				held = append(held, c.Open(nil, nil))
+				held = append(held, c.Open(nil, nil, p.now))
 			default:
 				if stream.err == nil && stream.in.drained() {
 					checkResponse(t, responses[stream])
 				}
 				delete(responses, stream)
 				stream.Close()
-				held[i] = c.Open(nil, nil)
+				held[i] = c.Open(nil, nil, p.now)
 			}
 			for stream := c.NextReady(); stream != nil; stream = c.NextReady() {
 				equal(t, slices.Contains(held, stream), true)

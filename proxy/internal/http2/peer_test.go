@@ -52,14 +52,15 @@ func dial(t testing.TB, settings ...h2.Setting) *peer {
 
 // serve returns a server whose SETTINGS are on their way, and the stream for its first request.
 func serve(t testing.TB, settings ...h2.Setting) (*peer, *Stream) {
-	p, c := newPeer(t), NewClient(true)
+	p := newPeer(t)
+	c := NewClient(true, p.now)
 	if !bytes.HasPrefix(c.Output(), []byte(h2.ClientPreface)) {
 		t.Fatalf("the client begins with %q", c.Output())
 	}
 	c.Sent(len(h2.ClientPreface))
 	p.conn = c
 	p.must(p.WriteSettings(settings...))
-	return p, c.Open(nil, nil)
+	return p, c.Open(nil, nil, p.now)
 }
 
 func window(n uint32) h2.Setting { return h2.Setting{ID: h2.SettingInitialWindowSize, Val: n} }

@@ -252,7 +252,7 @@ func TestClientAtTheEndOfACall(t *testing.T) {
 			equal(t, code, c.code)
 			client.Close()
 			equal(t, p.conn.Reusable(), c.reusable)
-			if _, err = write(p.conn.Open(nil, nil), getLines+"\r\n", whole); p.conn.stage == running {
+			if _, err = write(p.conn.Open(nil, nil, p.now), getLines+"\r\n", whole); p.conn.stage == running {
 				p.expect("HEADERS 3 :scheme=https|:method=GET|:path=/|:authority=a; END 3")
 			} else if !errors.Is(err, ErrReset) {
 				t.Errorf("the next request got %v", err)
