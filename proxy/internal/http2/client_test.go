@@ -146,6 +146,24 @@ func TestWindowsGrowOnlyFromTheSharedReserve(t *testing.T) {
 	equal(t, reserve, defaultWindow+100)
 }
 
+func TestOnlyAFastStreamsWindowGrows(t *testing.T) {
+	p := settledServer(t)
+	s := p.call(smallHead)
+	p.headers(1, false, ":status=200")
+	for _, step := range []struct {
+		takes time.Duration
+		want  int
+	}{{2 * maxHalfWindowTime, defaultWindow}, {2 * maxHalfWindowTime, defaultWindow}, {maxHalfWindowTime, 2 * defaultWindow}} {
+		p.now = p.now.Add(step.takes)
+		for range 2 {
+			p.must(p.WriteData(1, false, make([]byte, maxFrameSize)))
+		}
+		p.flush()
+		read(s, whole)
+		equal(t, s.in.size, step.want)
+	}
+}
+
 func TestALargeHeadSharesNoConnection(t *testing.T) {
 	for name, c := range map[string]struct {
 		limit  uint32

@@ -9,9 +9,7 @@ import (
 
 // Receive consumes bytes from the peer, in pieces of any size.
 func (c *Conn) Receive(in []byte, now time.Time) {
-	if !c.isClient { // budgets and timeouts apply only to a peer that is a client
-		c.advance(now)
-	}
+	c.advance(now)
 	c.gotEnd = false
 	if n := min(len(c.preface), len(in)); n > 0 {
 		if string(in[:n]) != c.preface[:n] {

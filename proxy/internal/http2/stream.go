@@ -49,6 +49,7 @@ var (
 func (c *Conn) open(s *Stream, id uint32) {
 	*s = Stream{conn: c, id: id}
 	s.in.window, s.in.size, s.out.window = defaultWindow, defaultWindow, c.initialWindow
+	s.in.updatedAt = c.now
 	c.streams.add(s)
 	c.held++
 }
