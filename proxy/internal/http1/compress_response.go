@@ -30,7 +30,8 @@ func (x *Exchange) negotiate(out []byte, begin int) []byte {
 		compress := x.mayCompress(line, &c)
 		x.responses.head.compressed = compress
 		x.compression.stream = deflate.Stream{}
-		change = headChange{retags: compress, encodes: compress, addsVary: !c.varies}
+		x.hidesClose = compress && x.onlyServerCloses()
+		change = headChange{retags: compress, encodes: compress, addsVary: !c.varies, dropsClose: x.hidesClose}
 	}
 	if change == (headChange{}) {
 		return out
@@ -54,11 +55,19 @@ func (x *Exchange) mayCompress(statusLine []byte, c *content) bool {
 		bytes.HasPrefix(statusLine, []byte("HTTP/1.1"))
 }
 
+// onlyServerCloses reports whether the server ends its connection after this response, and nothing else ends the
+// client's. A compressed response must not pass that on: with "Connection: close" and no length, some clients take
+// a cut body for a whole one.
+func (x *Exchange) onlyServerCloses() bool {
+	return x.responses.closes && !x.closes && !x.lastOne && !x.incomplete && !x.HasLogin()
+}
+
 // headChange is what compression changes in a response's head.
 type headChange struct {
-	retags   bool // the head is about the compressed representation
-	encodes  bool // a compressed body follows
-	addsVary bool
+	retags     bool // the head is about the compressed representation
+	encodes    bool // a compressed body follows
+	addsVary   bool
+	dropsClose bool
 }
 
 func (c headChange) appendHead(out, head []byte) []byte {
@@ -71,6 +80,7 @@ func (c headChange) appendHead(out, head []byte) []byte {
 			out = appendTag(out, trimBlanks(value))
 		case c.retags && (equalFold(name, "Accept-Ranges") || equalFold(name, contentLength)):
 		case c.encodes && equalFold(name, transferEncoding):
+		case c.dropsClose && isAboutPersistence(name, trimLineEnd(value)):
 		default:
 			out = append(out, line...)
 		}

@@ -230,6 +230,35 @@ func TestEntityTagsOfCompressedResponses(t *testing.T) {
 	}
 }
 
+func TestACompressedResponseHidesOnlyTheServersClose(t *testing.T) {
+	const closing = htmlOK + "Connection: close|Keep-Alive: timeout=1|"
+	var c deflate.Compressor
+	for name, row := range map[string]struct {
+		request, response string
+		asksToClose       bool
+		wantsClose        bool
+		wantsRelease      bool
+	}{
+		"the server closes":    {request: wantsGzip, response: closing, wantsRelease: true},
+		"nobody closes":        {request: wantsGzip, response: htmlOK},
+		"the client closes":    {request: wantsGzip + "Connection: close|", response: closing, wantsClose: true},
+		"pen closes":           {request: wantsGzip, response: closing, asksToClose: true, wantsClose: true, wantsRelease: true},
+		"a plain response":     {request: "GET / HTTP/1.1|", response: closing, wantsClose: true},
+		"an unfinished upload": {request: wantsGzip + "Content-Length: 9|", response: closing, wantsClose: true},
+		"a login":              {request: wantsGzip + "Authorization: NTLM abc|", response: closing, wantsClose: true},
+	} {
+		d := compressing(&c, Edits{}, false, row.request)
+		d.asksToClose = row.asksToClose
+		got := d.edited(crlfs(withPage(row.response)), "")
+		if strings.Contains(got, "Connection: close") != row.wantsClose || (d.Step() == Release) != row.wantsRelease {
+			t.Errorf("%s: got %.200q and step %v; want a close: %t, a release: %t", name, got, d.Step(), row.wantsClose, row.wantsRelease)
+		}
+		if row.response == closing && d.Reusable() {
+			t.Errorf("%s: the server's connection counts as reusable", name)
+		}
+	}
+}
+
 func TestResponsesWithoutABodyUnderCompression(t *testing.T) {
 	const notModified = `HTTP/1.1 304 |ETag: "x"|`
 	for _, row := range []struct{ request, sent, want string }{
