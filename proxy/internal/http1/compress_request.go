@@ -14,9 +14,10 @@ type offer struct {
 
 // readOffer reads the head of the latest request, before its header rules.
 func (p *RequestParser) readOffer(head []byte, e *Edits) offer {
-	o := offer{foreign: p.isHTTPS(), credentials: e.Certificate != nil}
+	o := offer{credentials: e.Certificate != nil}
 	var codings acceptedCodings
-	var noTransform, ranged bool
+	var noTransform, ranged, prefetch bool
+	var site []byte
 	_, fields := cutLine(head)
 	for name, value := range fieldLines(fields) {
 		switch {
@@ -25,7 +26,9 @@ func (p *RequestParser) readOffer(head []byte, e *Edits) offer {
 		case equalFold(name, "Cache-Control"):
 			noTransform = noTransform || lists(value, "no-transform")
 		case equalFold(name, "Sec-Fetch-Site"): // which no script can set
-			o.foreign = o.foreign && !equalFold(value, "same-origin") && !equalFold(value, "none")
+			site = value
+		case equalFold(name, "Sec-Purpose"):
+			prefetch = true
 		case equalFold(name, "Cookie"):
 			o.credentials = true
 		case equalFold(name, "Authorization"):
@@ -38,6 +41,7 @@ func (p *RequestParser) readOffer(head []byte, e *Edits) offer {
 			o.restoresNoneMatch = o.restoresNoneMatch || bytes.Contains(value, []byte(tagEnd))
 		}
 	}
+	o.foreign = isForeign(site, prefetch, p.isHTTPS())
 	// Only HTTP/1.1 has chunks, and without them a cut body would look whole.
 	o.gzip = codings.hasGzip() && !noTransform && !p.Request.http10 && p.Request.method != connectMethod
 	// Some clients resume a download with If-Match, and would join a plain range to a compressed part.
@@ -47,6 +51,18 @@ func (p *RequestParser) readOffer(head []byte, e *Edits) offer {
 		o.restoresNoneMatch = o.restoresNoneMatch && o.gzip
 	}
 	return o
+}
+
+// isForeign reports whether another site may have caused a request over HTTPS. site is its Sec-Fetch-Site.
+// Browsers send that field only over HTTPS, which shows a proxy in front that has ended TLS.
+func isForeign(site []byte, prefetch, isHTTPS bool) bool {
+	switch {
+	case len(site) == 0:
+		return isHTTPS
+	case equalFold(site, "none"): // the user's own navigation, or any page's speculation rules
+		return prefetch
+	}
+	return !equalFold(site, "same-origin")
 }
 
 // acceptedCodings is what Accept-Encoding says about gzip, and about all codings that it does not name

@@ -158,6 +158,9 @@ func TestCompressionJudgesTheClientsRequestAndTheEditedResponse(t *testing.T) {
 		want              bool
 	}{
 		"a cookie without TLS":        {plain: true, request: cookie, want: true},
+		"TLS that has ended in front": {plain: true, request: cookie + "Sec-Fetch-Site: cross-site|"},
+		"a sibling's prefetch":        {request: cookie + "Sec-Purpose: prefetch|Sec-Fetch-Site: none|"},
+		"the site's own prefetch":     {request: cookie + "Sec-Purpose: prefetch|Sec-Fetch-Site: same-origin|", want: true},
 		"a cookie and a public page":  {request: cookie, response: public, want: true},
 		"which pen makes private":     {edits: Edits{Private: true}, request: cookie, response: public},
 		"which a rule makes public":   {edits: Edits{Entry: rulesOf("response add Cache-Control public")}, request: cookie, want: true},
