@@ -21,19 +21,22 @@ func (o offer) restores(name []byte) bool {
 	return (o.restoresMatch && isMatchCondition(name)) || (o.restoresNoneMatch && equalFold(name, ifNoneMatch))
 }
 
-// appendTag appends the ETag line of a compressed response for the server's tag. A tag without quotes is
-// dropped, since it cannot be marked as weak.
+func isStrongTag(tag []byte) bool { return len(tag) >= 2 && tag[0] == '"' && tag[len(tag)-1] == '"' }
+
+// fitsCompression reports whether a tag is weak, or can be made so. One without quotes cannot.
+func fitsCompression(tag []byte) bool {
+	return isStrongTag(tag) || bytes.HasPrefix(tag, []byte(weakTag))
+}
+
+// appendTag appends the ETag line of a compressed response for the server's tag.
 func appendTag(out, tag []byte) []byte {
-	switch {
-	case bytes.HasPrefix(tag, []byte(weakTag)):
-		out = append(out, "ETag: "...)
-		out = append(out, tag...)
-	case len(tag) >= 2 && tag[0] == '"' && tag[len(tag)-1] == '"':
+	if isStrongTag(tag) {
 		out = append(out, "ETag: "+weakTag...)
 		out = append(out, tag[1:len(tag)-1]...)
 		out = append(out, tagEnd...)
-	default:
-		return out
+	} else {
+		out = append(out, "ETag: "...)
+		out = append(out, tag...)
 	}
 	return append(out, crlf...)
 }

@@ -137,6 +137,8 @@ func readContent(fields []byte) content {
 		case equalFold(name, "Vary"):
 			c.hasVary = true
 			c.varies = c.varies || lists(value, "Accept-Encoding") || lists(value, "*")
+		case equalFold(name, "ETag"):
+			c.isFixed = c.isFixed || !fitsCompression(value)
 		case isAnyOf(name, exactFields):
 			c.isFixed = true
 		}

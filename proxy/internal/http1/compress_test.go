@@ -125,6 +125,8 @@ func TestWhichResponsesAreCompressed(t *testing.T) {
 		withPage("HTTP/1.1 200 OK|"):                                                "untouched",
 		withPage(htmlOK + "Content-Encoding: br|"):                                  "untouched",
 		withPage(htmlOK + "Content-Encoding: br|Cache-Control: public|"):            "untouched",
+		withPage(htmlOK + "ETag: x|"):                                               "untouched",
+		withPage(htmlOK + `ETag: "|`):                                               "untouched",
 		withPage(htmlOK + "Content-Digest: x|"):                                     "untouched",
 		withPage(htmlOK + "Cache-Control: no-transform|"):                           "untouched",
 		withPage(htmlOK + "A: b,| c|"):                                              "untouched",
@@ -209,7 +211,7 @@ func TestALoginOfTheConnectionCountsAsCredentials(t *testing.T) {
 
 func TestEntityTagsOfCompressedResponses(t *testing.T) {
 	var c deflate.Compressor
-	for tag, want := range map[string]string{`"x"`: `W/"x-gzip"`, `W/"x"`: `W/"x"`, `""`: `W/"-gzip"`, `x`: "", `"`: ""} {
+	for tag, want := range map[string]string{`"x"`: `W/"x-gzip"`, `W/"x"`: `W/"x"`, `""`: `W/"-gzip"`} {
 		got := compressing(&c, Edits{}, false, wantsGzip).edited(crlfs(withPage(htmlOK+"ETag: "+tag+"|Accept-Ranges: bytes|")), "")
 		r, _, err := readGzip(got) //nolint:bodyclose // readGzip closes it
 		if err != nil || r.Header.Get("ETag") != want || r.Header["Accept-Ranges"] != nil {
