@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pen/cluster"
+	"pen/internal/admin/control"
 	"pen/internal/base/notice"
 	"pen/internal/base/textfmt"
 	"pen/internal/base/wait"
@@ -64,24 +65,47 @@ func (d *daemon) objectToOutages(ctx context.Context, r *review.Review, c state.
 		reloaded:     r.Local,
 		undiscovered: undiscovered,
 	}
-	limited := ctx
-	if end, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		limited, cancel = context.WithDeadline(ctx, end.Add(-commitTime))
-		defer cancel()
-	}
+	limited, cancel := limitTries(ctx)
+	defer cancel()
 	outages := outage.Find(limited, t.change, t.round)
-	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("nothing was changed: try the servers: %w", err)
+	switch {
+	case control.HasLeft(ctx): // the requester may have made a newer change by now
+		return errors.New("nothing was changed: the command was interrupted")
+	case ctx.Err() != nil:
+		return fmt.Errorf("nothing was changed: try the servers: %w", ctx.Err())
 	}
 	for _, o := range outages {
-		if o.Unsure {
-			notice.Warn(ctx, "%s", textfmt.Printable(o.Text)) // it may quote a server
-		} else {
+		switch {
+		case !o.Unsure:
 			r.Object(o.Service, o.Text)
+		case isUsedUp(limited): // as after a wait for another change, which must not excuse this one
+			r.Object(o.Service, o.Text+"; no time was left for the tries, so try again")
+		default:
+			notice.Warn(ctx, "%s", textfmt.Printable(o.Text)) // it may quote a server
 		}
 	}
 	return nil
+}
+
+// limitTries returns the context for the tries of a command. It ends in time for the commit, or when the
+// requester has left.
+func limitTries(ctx context.Context) (limited context.Context, cancel context.CancelFunc) {
+	if end, ok := ctx.Deadline(); ok {
+		limited, cancel = context.WithDeadline(ctx, end.Add(-commitTime))
+	} else {
+		limited, cancel = context.WithCancel(ctx)
+	}
+	go func() {
+		defer cancel()
+		_ = wait.Until(limited, 50*time.Millisecond, func() bool { return control.HasLeft(ctx) })
+	}()
+	return limited, cancel
+}
+
+// isUsedUp reports whether the deadline of ctx may have cut a round short. The holder ends its round early.
+func isUsedUp(ctx context.Context) bool {
+	end, ok := ctx.Deadline()
+	return ok && time.Until(end) <= triesReplyTime
 }
 
 // outageChange returns the change between two views, with their files as the data plane would get them.

@@ -1,10 +1,14 @@
 package daemon
 
 import (
+	"context"
 	"io"
 	"net"
+	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"pen/internal/admin/control"
 	"pen/test/lib/rig"
@@ -75,19 +79,11 @@ func TestTriesChangeNoServerAndHoldUpNoCommand(t *testing.T) {
 		w.works("reload")
 		before := w.ask("servers")
 
-		silent, err := net.Listen("tcp", w.expand("127.0.0.1:$PORT2"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer silent.Close()
-		w.writeFile(liveSite, "health redis / health_port $PORT2 / health_timeout 60")
+		port := w.writeSlowCheck(liveSite)
 		reply := make(chan string)
 		go func() { reply <- w.onSocket("reload", noUpload) }()
 		for range 2 {
-			try, err := silent.Accept()
-			if err != nil {
-				t.Fatal(err)
-			}
+			try := w.awaitTry(port)
 			w.works("tracking 77")
 			try.Close()
 		}
@@ -105,19 +101,10 @@ func TestAChangeUndoesNoCommandThatCameDuringItsTries(t *testing.T) {
 				w.startLiveServer()
 				w.writeFile(liveSite, "acl 1 deny 10.0.0.1 / acl 1 deny 10.0.0.2 / client_acl 1")
 				w.works("reload")
-				slow, err := net.Listen("tcp", w.expand("127.0.0.1:$PORT2"))
-				if err != nil {
-					w.t.Fatal(err)
-				}
-				defer slow.Close()
-				w.writeFile(liveSite, "acl 1 deny 10.0.0.2 / client_acl 1", "health redis / health_port $PORT2 / health_timeout 60")
+				port := w.writeSlowCheck(liveSite, "acl 1 deny 10.0.0.2 / client_acl 1")
 				reply := make(chan string)
 				go func() { reply <- w.onSocket("reload", noUpload) }()
-				try, err := slow.Accept()
-				if err != nil {
-					w.t.Fatal(err)
-				}
-				defer try.Close()
+				try := w.awaitTry(port)
 				w.works("acl " + list + " deny 10.0.0.66")
 				io.WriteString(try, "+PONG\r\n")
 				if got := <-reply; strings.HasPrefix(got, control.Refusal) != wantsRefusal {
@@ -127,6 +114,71 @@ func TestAChangeUndoesNoCommandThatCameDuringItsTries(t *testing.T) {
 			})
 		})
 	}
+}
+
+// writeSlowCheck makes the file's next reload wait for a check of a port that the test answers.
+func (w *world) writeSlowCheck(lines ...string) net.Listener {
+	port, err := net.Listen("tcp", w.expand("127.0.0.1:$PORT2"))
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(func() { port.Close() })
+	w.writeFile(append(lines, "health redis / health_port $PORT2 / health_timeout 60")...)
+	return port
+}
+
+func (w *world) awaitTry(port net.Listener) net.Conn {
+	try, err := port.Accept()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(func() { try.Close() })
+	return try
+}
+
+func TestAChangeWithoutTimeForItsTriesIsRefused(t *testing.T) {
+	inWorld(t, single, true, func(w *world) {
+		w.startLiveServer()
+		w.writeFile(liveSite)
+		w.works("reload")
+		w.writeSlowCheck(liveSite)
+		for command, want := range map[string]string{"reload check": "no time was left", "reload check anyway": "nothing was done"} {
+			ctx, cancel := context.WithTimeout(w.t.Context(), commitTime+100*time.Millisecond)
+			var reply strings.Builder
+			w.nodes[0].commands.Handle(ctx, control.Peer{Level: control.All}, command, &reply)
+			cancel()
+			w.wantIn(command, reply.String(), want)
+		}
+	})
+}
+
+func TestAnInterruptedChangeIsNotMade(t *testing.T) {
+	inWorld(t, single, true, func(w *world) {
+		w.startLiveServer()
+		w.writeFile(liveSite)
+		w.works("reload")
+		port, ended := w.writeSlowCheck(liveSite), make(chan struct{})
+		server := control.New(control.Options{Handler: func(ctx context.Context, from control.Peer, line string, out io.Writer) {
+			defer close(ended)
+			w.nodes[0].commands.Handle(ctx, from, line, out)
+		}})
+		if err := server.Listen(w.t.Context(), filepath.Join(w.dir, "c"), false); err != nil {
+			w.t.Fatal(err)
+		}
+		defer server.Close()
+		go server.Run(w.t.Context())
+		ctx, interrupt := context.WithCancel(w.t.Context())
+		var penctl sync.WaitGroup
+		penctl.Go(func() { control.Client{Addr: server.Addr()}.Ask(ctx, "reload") })
+		try := w.awaitTry(port)
+		interrupt()
+		penctl.Wait()
+		io.WriteString(try, "+PONG\r\n")
+		<-ended
+		if got := w.ask("config"); strings.Contains(got, "redis") {
+			w.t.Errorf("got the settings\n%swant the former ones", got)
+		}
+	})
 }
 
 func TestAReloadTriesWithTheProgramsOfTheNewFile(t *testing.T) {

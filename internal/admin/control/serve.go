@@ -63,6 +63,9 @@ func (s *Server) answer(ctx context.Context, c net.Conn, from Peer, line command
 	defer cancel()
 	out := bufio.NewWriterSize(&writer{conn: c, broken: cancel}, chunkSize)
 	ctx, notices := notice.Collect(ctx)
+	if line.wantsMarker {
+		ctx = withAwaitingPeer(ctx, c)
+	}
 	text, wantsNotices := line.cutNoticesRequest()
 	s.handle(ctx, from, text, withInput(out, c, from, line))
 	s.deliver(out, from, text, wantsNotices, notices.Take())
