@@ -2,9 +2,9 @@ package daemon
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
+	"pen/internal/admin/commands"
 	"pen/internal/config"
 	"pen/internal/node/review"
 	"pen/internal/node/revision"
@@ -26,9 +26,7 @@ func (d *daemon) checkProposal(ctx context.Context, c state.Command) (state.Comm
 	if err := d.objectToOutages(ctx, r, c); err != nil {
 		return c, err
 	}
-	if err := checkUnchanged(before, d.state.View(), c.Ops); err != nil {
-		return c, err
-	}
+	objectToOverwriting(r, before, d.state.View(), c.Ops)
 	overridden, err := r.Conclude(ctx)
 	if overridden {
 		c = markOverridden(c)
@@ -36,19 +34,18 @@ func (d *daemon) checkProposal(ctx context.Context, c state.Command) (state.Comm
 	return c, err
 }
 
-// checkUnchanged returns an error if a setting that ops change differs between before and now. Commands do not
-// wait for the tries of a change, whose operations would then overwrite them unseen.
-func checkUnchanged(before, now *state.View, ops []state.Op) error {
-	changed := map[string]bool{}
-	for _, op := range state.Diff(before, now) {
-		changed[config.Subjects(op)] = true
-	}
+// objectToOverwriting adds to a review the settings that ops change, and that differ between before and now.
+// Commands do not wait for the tries of a change, whose operations would then overwrite them unseen. The address
+// that a lookup gives a server is no setting.
+func objectToOverwriting(r *review.Review, before, now *state.View, ops []state.Op) {
+	subjects := map[string]bool{}
 	for _, op := range ops {
-		if subject := config.Subjects(op); subject != "" && changed[subject] {
-			return fmt.Errorf("nothing was changed: %s was changed meanwhile; try again", subject)
-		}
+		subjects[config.Subjects(op)] = true
 	}
-	return nil
+	overwritten := slices.DeleteFunc(config.Differences(before, now), func(d config.Difference) bool { return !subjects[d.Subject] })
+	if len(overwritten) > 0 {
+		r.Object("", "this would overwrite what was changed meanwhile, so try again: "+commands.ChangeSummary(overwritten))
+	}
 }
 
 // markOverridden records the word `anyway` in the author of a command and of its revision.
