@@ -22,6 +22,9 @@ const (
 	// headStart is for how long the first server of a service is tried alone. It usually passes, and the
 	// others are spared.
 	headStart = 200 * time.Millisecond
+	// maxTryConnect bounds a try's connect, whatever the service's timeout. It is shorter than a round, so that
+	// an address that drops packets counts as failed.
+	maxTryConnect = 8 * time.Second
 
 	// The bounds of the reasons in an error, and of the servers that are named for each.
 	maxTryReasons = 3
@@ -165,6 +168,8 @@ func (r *Round) tryServer(ctx context.Context, s *Service, v *Server) error {
 	if cfg.Engine() != state.EngineStreams {
 		return nil // there is nothing to connect to
 	}
+	ctx, cancel := context.WithTimeout(ctx, maxTryConnect)
+	defer cancel()
 	return s.prober.Probe(ctx, v, v.String())
 }
 

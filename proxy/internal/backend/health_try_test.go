@@ -79,6 +79,7 @@ func TestARoundTriesServersUntilOnePasses(t *testing.T) {
 		return sv
 	}
 	agent := func(sv *state.Service) { sv.Health.Port = 80 }
+	slow := func(sv *state.Service) { sv.Health.Timeout = 60_000 }
 	ignored := func(sv *state.Service) { sv.Health.AllDown = state.AllDownServe }
 	for _, c := range []struct {
 		name     string
@@ -93,7 +94,8 @@ func TestARoundTriesServersUntilOnePasses(t *testing.T) {
 		{"the first hangs", triedService("tcp", 99, 80), "", false, 2, 210 * time.Millisecond},
 		{"none passes", triedService("tcp", 81, 99, 81), "a, c: health tcp: refused; b: health tcp: no answer in 2 s", false, 3, 2 * time.Second},
 		{"many fail", triedService("", 81, 81, 81, 81, 81), "a, b, c, d, ...: refused", false, 5, 0},
-		{"no result", triedService("", 81, 99), "a: refused; b: not checked in time", true, 2, 9 * time.Second},
+		{"a long connect", triedService("", 81, 99), "a: refused; b: context deadline exceeded", false, 2, 8 * time.Second},
+		{"no result", with(triedService("tcp", 81, 99), slow), "a: health tcp: refused; b: not checked in time", true, 2, 9 * time.Second},
 		{"only the agent passes", with(triedService("tcp", 81), agent), "a: refused", false, 2, 10 * time.Millisecond},
 		{"the check is ignored", with(triedService("redis", 80), ignored), "", false, 1, 10 * time.Millisecond},
 		{"UDP without a check", with(triedService("", 81), func(sv *state.Service) { sv.Protocol = state.UDP }), "", false, 0, 0},
