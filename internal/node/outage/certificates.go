@@ -4,10 +4,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"pen/proxy"
 	"pen/state"
 )
+
+// maxClockLag is how far this node's clock may be behind that of a CA which has just issued a certificate.
+const maxClockLag = 5 * time.Minute
 
 // certificates are the valid certificates of a listener.
 type certificates struct {
@@ -28,7 +32,7 @@ func (s *site) certificatesOf(entry *state.Service) certificates {
 		leaf, err := proxy.ReadLeaf(entry.Files, file)
 		if err != nil {
 			c.incomplete = true
-		} else if state.At(leaf.NotAfter) > s.now {
+		} else if state.At(leaf.NotBefore.Add(-maxClockLag)) <= s.now && s.now < state.At(leaf.NotAfter) {
 			for _, name := range proxy.HostNames(leaf) {
 				c.has[name] = true
 			}

@@ -184,6 +184,8 @@ func TestCertificates(t *testing.T) {
 		{"a name that is served after many refused paths", refusing, edit(refusing, " shop.pem", ""), lost},
 		{"a name that has had none", edit(many, " shop.pem", ""), edit(many, " shop.pem", "", "web2", "web3"), ""},
 		{"to an expired one", secure, edit(secure, "www.pem", "expired.pem"), "site: www.test would have no certificate at port 8443"},
+		{"to one that is not valid yet", secure, edit(secure, "www.pem", "future.pem"), "site: www.test would have no certificate at port 8443"},
+		{"to one from a CA whose clock is ahead", secure, edit(secure, "www.pem", "fresh.pem"), ""},
 		{"from an expired one", edit(secure, "www.pem", "expired.pem"), edit(secure, "www.pem", "shop.pem"), ""},
 		{"to an unreadable one", secure, edit(secure, "www.pem", "absent.pem"), ""},
 		{"to acme", many, account + edit(many, " shop.pem", ";acme shop.test"), ""},

@@ -40,6 +40,9 @@ func certificateDir(t testing.TB) string {
 	rig.WriteFile(t, dir, "both.pem", rig.CertificateFor(t, later, "www.test", "shop.test"))
 	rig.WriteFile(t, dir, "star.pem", rig.CertificateFor(t, later, "*.test"))
 	rig.WriteFile(t, dir, "expired.pem", rig.CertificateFor(t, time.Now().Add(-time.Hour), "www.test"))
+	inAYear := time.Now().AddDate(1, 0, 0) // a certificate lasts a year
+	rig.WriteFile(t, dir, "fresh.pem", rig.CertificateFor(t, inAYear.Add(time.Minute), "www.test"))
+	rig.WriteFile(t, dir, "future.pem", rig.CertificateFor(t, inAYear.AddDate(0, 0, 2), "www.test"))
 	return dir
 }
 
