@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -170,12 +171,33 @@ func (d *daemon) tryServices(ctx context.Context, c outage.Change, request tries
 	}
 	allowed := proxy.Local{Programs: local.Programs, Passwords: local.PasswordUses}
 	results := make([]outage.Result, len(request.Services))
+	rules := config.NewAddressRules(local, view)
 	for i, err := range d.proxy.TryServices(ctx, view, request.Services, allowed, c.Now) {
+		if err == nil {
+			err = checkNotOnlyOwnPorts(rules, view.Service(request.Services[i]))
+		}
 		if err != nil {
 			results[i] = outage.Result{Failure: err.Error(), Unsure: errors.Is(err, health.ErrUnable)}
 		}
 	}
 	return results
+}
+
+// checkNotOnlyOwnPorts returns an error if each server of s is a port of pen on this machine. Such a server passes
+// its try through the settings that are still in force.
+func checkNotOnlyOwnPorts(rules *config.AddressRules, s *state.Service) (err error) {
+	for _, server := range s.Servers {
+		if !server.Usable() {
+			continue
+		}
+		if server.Path() {
+			return nil
+		}
+		if err = rules.Refusal(s, netip.AddrPortFrom(server.IP, server.Port)); err == nil {
+			return nil
+		}
+	}
+	return err
 }
 
 // tryOnHolder implements hooks.tryOnHolder.
