@@ -36,6 +36,7 @@ func (r *request) isReviewed() bool {
 // in its place: pen knows neither the names of the files nor how penctl was told to reach it.
 func (r *request) Ask(ctx context.Context, words ...string) ([]byte, error) {
 	reply, err := r.Client.Ask(ctx, words...)
+	r.mayBeApplied = control.MayBeApplied(reply)
 	reasons, _, found := bytes.CutLast(reply, []byte("\n"+control.WayOut))
 	r.overridable = found && control.Refused(reply)
 	if !r.overridable {

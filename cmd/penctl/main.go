@@ -65,8 +65,8 @@ After cluster drain NODE, it waits until that node can be switched off.
 doctor finds problems and shows how to fix them. bugreport [FILE [LOG...]] packs
 its output, the settings and the log into a file, without secrets.
 
-Exit status: 0 done, 1 refused by pen, 2 pen not reached or wrong usage, 3 the
-time of a wait is up, 4 doctor has found a problem.
+Exit status: 0 done, 1 refused by pen, 2 outcome unknown, pen not reached or
+wrong usage, 3 the time of a wait is up, 4 doctor has found a problem.
 `
 
 // version may be set by the linker.
@@ -160,6 +160,8 @@ func (r *request) send(ctx context.Context, stdout, stderr io.Writer) int {
 	switch {
 	case err != nil:
 		return r.fail(stderr, err)
+	case !ok && r.mayBeApplied:
+		return unreachable
 	case !ok:
 		return refused
 	case r.wait > 0:
@@ -186,8 +188,9 @@ type request struct {
 
 	byDefault bool // nothing names a control port, so Addr is defaultAddress
 
-	overridable bool // the last reply is a refusal that `anyway` overrides
-	asks        bool // the user is asked what to do about such a refusal
+	mayBeApplied bool // the last reply is an error that leaves the outcome of its change open
+	overridable  bool // the last reply is a refusal that `anyway` overrides
+	asks         bool // the user is asked what to do about such a refusal
 
 	follow bool          // go on with new events
 	wait   time.Duration // until poll says done; 0: not at all
@@ -262,6 +265,7 @@ func (r *request) setTimeout(value string) error {
 func (r *request) printText(ctx context.Context, w io.Writer) (ok bool, err error) {
 	var v control.RefusalDetector
 	err = r.Copy(ctx, io.MultiWriter(w, &v), r.words...)
+	r.mayBeApplied = v.MayBeApplied()
 	return !v.Refused(), err
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"pen/cluster"
 	"pen/internal/admin/control"
 	"pen/internal/base/notice"
 	"pen/test/lib/poll"
@@ -136,6 +137,19 @@ func TestScripts(t *testing.T) {
 			return nil
 		},
 	})
+}
+
+func TestAnUnknownOutcomeIsNoRefusal(t *testing.T) {
+	for outcome, want := range map[cluster.Outcome]int{cluster.NotApplied: refused, cluster.Unknown: unreachable, cluster.Applied: unreachable} {
+		addr := serveWith(t, "127.0.0.1:0", func(_ context.Context, _ control.Peer, _ string, w io.Writer) {
+			fmt.Fprintln(w, control.Refusal+(&cluster.ProposeError{Outcome: outcome, Err: context.DeadlineExceeded}).Error())
+		})
+		for _, args := range [][]string{{addr, "tracking", "5"}, {addr, "reload"}, {"-o", "json", addr, "tracking", "5"}} {
+			if got := run(t.Context(), args, "", io.Discard, io.Discard); got != want {
+				t.Errorf("%v, %q: got status %d, want %d", outcome, args, got, want)
+			}
+		}
+	}
 }
 
 func TestStructure(t *testing.T) {

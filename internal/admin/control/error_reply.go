@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 )
 
@@ -10,6 +11,11 @@ const Refusal = "error: "
 
 // WayOut begins the last line of a refusal that the operator may override. The command for that follows.
 const WayOut = "nothing was changed; if you mean it, run: "
+
+// MayBeApplied reports whether an error reply says that its change has been made nevertheless, or may have been.
+func MayBeApplied(reply []byte) bool {
+	return bytes.Contains(reply, []byte("the change may have been applied")) || bytes.Contains(reply, []byte("the change was applied"))
+}
 
 // Refused reports whether a reply says that the command was not carried out: by
 // one of the original's texts, or by a line that begins with "error: ". Many
@@ -54,6 +60,9 @@ func (r *RefusalDetector) Write(b []byte) (int, error) {
 	r.tail = r.tail[max(0, len(r.tail)-refusalWindow):]
 	return len(b), nil
 }
+
+// MayBeApplied is the function of that name for the beginning and the end of the reply.
+func (r *RefusalDetector) MayBeApplied() bool { return MayBeApplied(slices.Concat(r.head, r.tail)) }
 
 // Refused reports whether the whole reply is a refusal, as the function of that name would.
 func (r *RefusalDetector) Refused() bool {
