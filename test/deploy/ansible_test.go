@@ -59,9 +59,17 @@ func TestAnsible(t *testing.T) {
 	if out := play("--check", "--diff"); strings.Count(out, "changed=0") != len(s.nodes) {
 		t.Errorf("a dry run finds a change:\n%s", out)
 	}
-	const idle = `{"pen_settings": ["discover_keep 9"], "pen_anyway": true}` // it closes port 443
-	if out := play("-e", idle, "--start-at-task", "Write the file"); !strings.Contains(out, "discover_keep has no effect") {
+	const idle = `{"pen_settings": ["discover_keep 9"]}` // it closes port 443
+	for range 2 {
+		if out, err := try("-e", idle, "--start-at-task", "Write the file"); err == nil || !strings.Contains(string(out), "if you mean it") {
+			t.Errorf("got %v, want the refusal to close a port:\n%s", err, out)
+		}
+	}
+	if out := play("-e", idle, "-e", "pen_anyway=true", "--start-at-task", "Write the file"); !strings.Contains(out, "discover_keep has no effect") {
 		t.Errorf("want a warning of the line without effect, got:\n%s", out)
+	}
+	if out := s.nodes[0].inside("penctl config"); strings.Contains(out, "443") {
+		t.Errorf("want the refused file in force after pen_anyway, got:\n%s", out)
 	}
 
 	const stored = `{"pen_stored_config": true, "pen_listen": 81, "pen_node_settings": ["access_log_format json"]}`

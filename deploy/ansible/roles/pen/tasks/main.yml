@@ -117,6 +117,15 @@
     enabled: true
   register: pen_started
 
+# After a refused reload the file is in place, so only pen knows that the next run must reload again.
+- name: Compare the file with the running settings
+  ansible.builtin.command: penctl /run/pen/ctl reload check
+  register: pen_compared
+  changed_when: pen_compared.stdout is search('^[-+] |if you mean it', multiline=true)
+  failed_when: false
+  when: not pen_started.changed
+  notify: Reload
+
 # A node that runs with another key or other peers has no quorum before that.
 - name: Take key and file over
   ansible.builtin.meta: flush_handlers
