@@ -112,7 +112,7 @@ func (k *Keeper) trackSecrets(v *state.View, d *Draft, goesBack bool) {
 	removed := k.removedSoFar(v, d)
 	for _, file := range slices.Sorted(maps.Keys(to)) {
 		if users := returningUsers(removed, file, from[file], to[file]); len(users) > 0 && !goesBack {
-			d.object("%s brings back the removed %s of %s: update your copy, or choose a new %[2]s",
+			d.object("%s brings back the removed %s of %s: update your copy, or choose a new %[2]s; rollback undoes a removal by mistake",
 				file, secretWord(d.lineFiles(d.Files)[file]), someEntries(users))
 		}
 	}
