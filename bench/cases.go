@@ -124,7 +124,6 @@ func benchmarks() []benchmark {
 		{Name: "tls-up", TLS: true, Up: load.MaxBody, Workers: 8, Each: 1},
 		{Name: "h2", Protocol: load.HTTP2, TLS: true, Browser: true, Workers: 128, Each: 1},
 		{Name: "grpc", Protocol: load.GRPC, TLS: true, Workers: 128, Each: 1},
-		{Name: "grpc-single", Protocol: load.GRPC, TLS: true, Workers: 128, Each: 1, Single: true}, // not on the page
 		{Name: "ecdsa", Shape: handshake},
 		{Name: "rsa", Shape: handshake, RSA: true, Rounds: 5},
 		{Name: "udp", Protocol: load.UDP, Peers: []string{nginx}},

@@ -65,12 +65,8 @@ var poolScenarios = []httpScenario{
 	}},
 	{name: "new settings retire pooled connections, idle or not", run: func(s *httpRig) {
 		stream := s.stream()
-		s.do("GET", "/", nil, "X-Large", strings.Repeat("x", 9000)) // too large to join the stream as a gRPC call
-		s.awaitIdle()
+		s.peer()
 		s.set(state.OptSource, state.Text("127.0.0.6"))
-		if s.protocol.http2 {
-			s.want(s.peer()[:len("200 127.0.0.6:")], "200 127.0.0.6:")
-		}
 		s.finish()
 		all(s.t, stream)
 		if !s.pools() {

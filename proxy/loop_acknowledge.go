@@ -14,11 +14,3 @@ func (h *half) awaitRest() {
 		sock.Acknowledge(h.fd)
 	}
 }
-
-// acknowledgeRecords is called after a read from a server has returned nothing. TLS records without data,
-// such as a session ticket, get no reply, so it acknowledges them until the server's first data.
-func (h *half) acknowledgeRecords() {
-	if h.tls != nil && h.read == 0 && h.tls.transport.drained {
-		sock.Acknowledge(h.fd)
-	}
-}

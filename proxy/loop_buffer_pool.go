@@ -83,19 +83,6 @@ func (p *pool) store(b []byte) *pendingData {
 	return pd
 }
 
-// extend appends b to the pending data *pd, which is not in a pipe. It may move the data to a larger buffer.
-func (p *pool) extend(pd **pendingData, b []byte) {
-	if old := *pd; old.to+len(b) > len(old.buf) {
-		larger := p.newPending()
-		larger.buf = p.buffer(max(old.size()+len(b), 2*old.size()))
-		larger.from = 0
-		larger.to = copy(larger.buf, old.data())
-		p.release(old)
-		*pd = larger
-	}
-	(*pd).to += copy((*pd).buf[(*pd).to:], b)
-}
-
 // data returns the bytes, if they are not in a pipe.
 func (pd *pendingData) data() []byte { return pd.buf[pd.from:pd.to] }
 

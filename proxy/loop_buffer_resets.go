@@ -48,7 +48,7 @@ func (l *loop) lastProgress(c *conn) tick {
 	}
 	moved, known := tick(0), false
 	for side := range c.half {
-		if fd := l.progressFD(c, side); fd >= 0 {
+		if fd := c.half[side].fd; fd >= 0 {
 			if pause, ok := sock.ReaderPause(fd); ok {
 				moved, known = max(moved, l.tick-min(tick(pause/tickLength), l.tick)), true
 			}

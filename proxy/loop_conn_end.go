@@ -105,7 +105,7 @@ func (l *loop) closeWhenFlushed(c *conn) {
 // hasProgress reports whether the number of unacknowledged bytes in c's sockets has changed since the
 // last call. A change counts as activity, and updates c.lastActive.
 func (l *loop) hasProgress(c *conn) bool {
-	left := uint32(sock.Unacked(c.half[clientSide].fd) + sock.Unacked(l.progressFD(c, serverSide)))
+	left := uint32(sock.Unacked(c.half[clientSide].fd) + sock.Unacked(c.half[serverSide].fd))
 	last := &c.half[clientSide].pendingAtCount
 	if *last == left {
 		return false
@@ -219,11 +219,6 @@ func (l *loop) uncountServer(c *conn) {
 // closeHalf closes the descriptor of a half.
 func (l *loop) closeHalf(h *half) {
 	sock.Close(h.fd)
-	h.forgetSocket()
-}
-
-// forgetSocket takes the socket from h without closing it.
-func (h *half) forgetSocket() {
 	h.fd = -1
 	h.tls = nil
 	h.gen++

@@ -26,7 +26,6 @@ func (c *conn) reachesServer() bool {
 // has answered.
 func (l *loop) cutServer(c *conn, why Cause) {
 	clientHalf, serverHalf := &c.half[clientSide], &c.half[serverSide]
-	l.cutCalls(c, why)
 	if (c.phase != phaseOpen && c.phase != phaseClosing) || clientHalf.is(isIdler) {
 		if serverHalf.fd >= 0 && c.phase != phaseFlow {
 			sock.ResetOnClose(serverHalf.fd)
@@ -56,7 +55,7 @@ func (l *loop) cutServer(c *conn, why Cause) {
 		sock.ResetOnClose(serverHalf.fd)
 	}
 	l.closeServerHalf(c)
-	serverHalf.flags = serverHalf.flags&^(writable|useSplice) | noSplice
+	serverHalf.flags = serverHalf.flags&^(writable|useSplice|speaksHTTP2) | noSplice
 	if clientHalf.pending != nil {
 		l.dropPending(clientHalf)
 	}

@@ -3,15 +3,20 @@ package proxy
 import (
 	"bytes"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
 
 	"pen/proxy/internal/certs/certtest"
+	"pen/proxy/internal/sock"
 )
 
 // heldCall is the first call of a server connection, which the test answers.
@@ -28,7 +33,7 @@ func holdCalls(t *testing.T, secure bool) (*testProxy, <-chan heldCall) {
 		}
 		io.CopyN(io.Discard, c, int64(len(http2.ClientPreface)))
 		frames := http2.NewFramer(c, c)
-		frames.WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: 1})
+		frames.WriteSettings()
 		for f, err := frames.ReadFrame(); err == nil; f, err = frames.ReadFrame() {
 			if f.Header().Type == http2.FrameHeaders {
 				calls <- c
@@ -50,8 +55,8 @@ func (c heldCall) answer(body []byte, complete bool) {
 	frames.WriteData(1, complete, nil)
 }
 
-// Some responses end with their connection: by a FIN, or with TLS by close_notify alone. No later event
-// would make up for a read that is left out.
+// The responses share the loop's buffer and overflow it, and some end with their connection: by a
+// FIN, or with TLS by close_notify alone. No later event would make up for a read that is left out.
 func TestGRPCResponsesOfOneTurn(t *testing.T) {
 	for name, secure := range map[string]bool{"plaintext": false, "TLS": true} {
 		t.Run(name, func(t *testing.T) {
@@ -101,5 +106,63 @@ func TestGRPCResponsesOfOneTurn(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// openCall sends the head of a gRPC call whose body is to follow.
+func (c *frameClient) openCall() {
+	var block bytes.Buffer
+	encoder := hpack.NewEncoder(&block)
+	for _, f := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":authority", "a"}, {":path", "/"}, {"content-type", "application/grpc"}} {
+		encoder.WriteField(hpack.HeaderField{Name: f[0], Value: f[1], Sensitive: true})
+	}
+	c.WriteHeaders(http2.HeadersFrameParam{StreamID: c.nextID, BlockFragment: block.Bytes(), EndHeaders: true})
+	c.nextID += 2
+}
+
+// It could overwrite a newer write of its client. The client's other call must outlive the outage.
+func TestACancelledCallDoesNotArriveAfterAnOutage(t *testing.T) {
+	needNativeSockets(t)
+	const settingsAckSize = 9
+	links := make(chan duplex, 2)
+	s := newFrameWeb(t, startServer(t, loopback, func(c duplex) {
+		links <- c
+		<-t.Context().Done()
+	}))
+	c := s.frameClient(t)
+	call := func() (link duplex) {
+		c.openCall()
+		select {
+		case link = <-links:
+		case <-time.After(hangs):
+			t.Fatal("the call has no connection of its own")
+		}
+		link.SetReadDeadline(time.Now().Add(hangs))
+		io.CopyN(io.Discard, link, int64(len(http2.ClientPreface)))
+		frames := http2.NewFramer(link, link)
+		frames.WriteSettings()
+		for f, err := frames.ReadFrame(); err == nil && f.Header().Type != http2.FrameHeaders; f, err = frames.ReadFrame() {
+		}
+		return link
+	}
+	watch, put := call(), call()
+	restore := dropPackets(t, put.(syscall.Conn))
+	c.WriteData(3, true, []byte("outdated"))
+	eventually(t, "the kernel has the request", func() bool {
+		return slices.Contains(awaitLoops(s.engine, func(l *loop) (holds bool) {
+			l.conns.all(func(c *conn) { holds = holds || sock.Unacked(c.half[serverSide].fd) > settingsAckSize })
+			return holds
+		}), true)
+	})
+	c.WriteRSTStream(3, http2.ErrCodeCancel)
+	eventually(t, "only the other call is left", func() bool { return s.Servers("")[0].Conns == 1 })
+	restore()
+	http2.NewFramer(put, nil).WritePing(false, [8]byte{})
+	if got, err := io.ReadAll(put); bytes.Contains(got, []byte("outdated")) || !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the server got %q and %v, want only a reset", got, err)
+	}
+	heldCall{watch}.answer([]byte("event"), true)
+	if got := c.response(1); !strings.Contains(got, "event") {
+		t.Errorf("the other call got %q, want its response", got)
 	}
 }

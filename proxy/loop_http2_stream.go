@@ -17,14 +17,6 @@ type loopStream struct {
 	at          int       // the stream's index in loopSession.streams
 	target      *frontend // in phaseNoSlot: the service whose connection slot the stream waits for
 	badResponse error     // why the server's response cannot be translated
-
-	// Only a gRPC call uses these fields.
-	call       *http2.Stream // the call's stream on its server connection; nil: it has none
-	callStart  int64         // the call's place on that connection, as a value of http2Server.sent
-	callEnd    int64         // the value of http2Server.sent at which the call's present bytes will have left
-	joinsUntil tick          // end of the call's wait for other calls' connects; 0: it has not waited
-	joined     bool          // the call has begun on a connection that carried other calls
-	rejoins    bool          // the call is repeated after its first refusal, and may join other calls again
 }
 
 // streamsSpare is how many closed streams a loop keeps for reuse.

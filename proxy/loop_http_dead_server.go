@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"math"
 	"time"
 
 	"pen/proxy/internal/sock"
@@ -17,8 +16,8 @@ const minAckPatience = 30 * time.Second
 
 // sentToServer returns how many bytes of a request have been written to a connection from the pool.
 func (l *loop) sentToServer(c *conn, h *httpState) int {
-	if h.call() != nil {
-		return int(min(max(h.server.http2.sent-h.loopStream().callStart, 0), math.MaxInt32))
+	if h.server != nil && h.server.http2 != nil {
+		return h.server.sent
 	}
 	return h.handed - c.half[clientSide].pending.size()
 }
@@ -31,11 +30,6 @@ func (l *loop) isUnacknowledged(c *conn, h *httpState) bool {
 		return false
 	}
 	serverHalf := &c.half[serverSide]
-	if h.hasJoined() { // the call may only wait behind other calls' bytes
-		if _, lost := sock.Silence(serverHalf.fd); lost < minLostProbes {
-			return false
-		}
-	}
 	outstanding := sock.Unacked(serverHalf.fd)
 	if serverHalf.tls != nil {
 		outstanding += len(serverHalf.tls.transport.unsent)
@@ -64,7 +58,7 @@ func (l *loop) onAckTimer(c *conn) bool {
 	}
 	if !h.ackOverdue {
 		c.frontend.backend.Unacknowledged(c.server, errUnacknowledged, l.stateTime)
-		if !h.isRepeatable() {
+		if h.repeat == nil {
 			patience := max(minAckPatience, time.Duration(c.frontend.settings.Load().OnDownAfter)*time.Second)
 			h.ackDue = l.tick + ticks(patience)
 			h.ackOverdue = true
@@ -79,8 +73,7 @@ func (l *loop) onAckTimer(c *conn) bool {
 func (l *loop) leaveDeadServer(c *conn, h *httpState) {
 	// Without a reset, the kernel would deliver the request when the server's machine is back.
 	sock.ResetOnClose(c.half[serverSide].fd)
-	l.cutCalls(c, ServerUnreachable)
-	if h.isRepeatable() {
+	if h.repeat != nil {
 		l.repeatRequest(c, h)
 	} else {
 		l.answerForServer(c, h, ownResponse{badGateway, c.frontend, ServerUnreachable, errUnacknowledged})

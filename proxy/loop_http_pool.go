@@ -14,7 +14,7 @@ type serverConn struct {
 	id    int32
 	fd    sock.FD
 	tls   *tlsSocket // nil: plaintext
-	user  *conn      // the conn that uses the server connection; nil: it is idle, or http2 has its calls
+	user  *conn      // the conn that uses the server connection; nil: it is idle in the pool
 	key   poolKey    // the key under which the pool keeps the connection
 	flags flags      // the socketFlags from the server half of the last conn that used the socket
 	epoch uint32     // the service's dialEpoch when the connection's first request was prepared
@@ -24,10 +24,12 @@ type serverConn struct {
 	isUnix  bool // the server is on a Unix socket
 	proxied bool // the request before the latest park came from a trusted peer
 
-	http2 *http2Server // nil: the connection carries HTTP/1
+	http2  *http2.Client // nil: the connection carries HTTP/1
+	broken bool          // the whole HTTP/2 connection has failed, rather than one stream
+	sent   int           // bytes of HTTP/2 frames sent since the current request began
 }
 
-const socketFlags = readUntilEAGAIN | noDelay | noSplice | receiveFrozen | unsentTight
+const socketFlags = readUntilEAGAIN | noDelay | noSplice | speaksHTTP2 | receiveFrozen | unsentTight
 
 // watchServer adds the socket of a new connection to c's server to epoll.
 func (l *loop) watchServer(c *conn) sock.Errno {
@@ -54,8 +56,9 @@ func (l *loop) watchServer(c *conn) sock.Errno {
 	}
 	h.server = s
 	if h.stream != nil && h.stream.IsGRPC() {
-		s.http2 = &http2Server{Conn: http2.NewClient(c.frontend.hasServerTLS(), l.now)}
-		l.beginCall(c, h)
+		s.http2 = http2.NewClient(c.frontend.hasServerTLS())
+		s.http2.Next()
+		serverHalf.flags |= speaksHTTP2 | readUntilEAGAIN | noDelay
 		sock.SetNoDelay(s.fd, true)
 	}
 	return 0
@@ -75,10 +78,11 @@ func (l *loop) watchServerConn(s *serverConn) sock.Errno {
 	return err
 }
 
-// read reads from the socket, through TLS if the connection uses it.
-func (s *serverConn) read(b []byte) (int, sock.Errno) {
+// read reads from the socket, through TLS if the connection uses it. See tlsSocket.recv for
+// untilEAGAIN.
+func (s *serverConn) read(b []byte, untilEAGAIN bool) (int, sock.Errno) {
 	if s.tls != nil {
-		return s.tls.recv(b, true)
+		return s.tls.recv(b, untilEAGAIN)
 	}
 	return sock.Recv(s.fd, b)
 }
@@ -90,12 +94,10 @@ func (s *serverConn) write(b []byte) (int, sock.Errno) {
 	return sock.Send(s.fd, b)
 }
 
-// closeServerHalf closes the connection to c's server, unless other gRPC calls use it.
+// closeServerHalf closes the connection to c's server.
 func (l *loop) closeServerHalf(c *conn) {
 	if c.half[clientSide].is(speaksHTTP) {
-		h := l.http.at(c.index)
-		l.endCall(c, h)
-		if h.server != nil {
+		if h := l.http.at(c.index); h.server != nil {
 			delete(l.serverConns, h.server.id)
 			h.server = nil
 		}
@@ -145,14 +147,14 @@ func (l *loop) park(c *conn, h *httpState) bool {
 		return false
 	}
 	s.user, s.flags, s.proxied, h.server = nil, serverHalf.flags&socketFlags, h.isProxied(), nil
-	serverHalf.forgetSocket()
+	serverHalf.fd = -1
+	serverHalf.tls = nil
+	serverHalf.gen++
 	l.idleServers.put(key, idleConn{s, c.server, c.selection, l.now}, l.stateTime)
 	return true
 }
 
-func (s *serverConn) isReusable() bool {
-	return s.http2 == nil || (s.http2.Reusable() && !s.http2.holdsRequests() && s.http2.cut == causeUnset)
-}
+func (s *serverConn) isReusable() bool { return s.http2 == nil || s.http2.Reusable() }
 
 // isSilent reports whether an idle connection is still usable. With HTTP/1 it must be open and have no
 // input.
@@ -161,7 +163,7 @@ func (s *serverConn) isSilent() bool {
 		return s.isReusable()
 	}
 	var b [1]byte
-	_, err := s.read(b[:])
+	_, err := s.read(b[:], true)
 	return err == syscall.EAGAIN
 }
 
@@ -183,7 +185,7 @@ func (l *loop) closeIdle(s *serverConn) {
 // A request that may open a tunnel never uses an idle connection, where the late surplus of an earlier
 // response could pass for the server's consent.
 func (h *httpState) needsNewConn() bool {
-	return (h.repeated && (h.stream == nil || !h.loopStream().rejoins)) ||
+	return h.repeated ||
 		h.Request().MaySwitch() ||
 		(!h.restarted && !h.CanRepeat() && (h.stream == nil || !h.stream.IsGRPC()))
 }
@@ -232,8 +234,7 @@ func (l *loop) reuseShared(c *conn, v *backend.Server) bool {
 func (l *loop) attachIdle(c *conn, h *httpState, s *serverConn) {
 	serverHalf := &c.half[serverSide]
 	serverHalf.fd, serverHalf.tls, serverHalf.flags = s.fd, s.tls, s.flags|written
-	h.server = s
-	h.reused = true
+	s.user, h.server, h.reused = c, s, true
 	if h.stream != nil {
 		h.stream.noteServer(c.server)
 		serverHalf.flags |= noSplice
@@ -241,16 +242,16 @@ func (l *loop) attachIdle(c *conn, h *httpState, s *serverConn) {
 		serverHalf.flags &^= noSplice
 	}
 	if s.http2 != nil {
-		l.beginCall(c, h)
+		s.http2.Next()
 	} else {
-		s.user = c
 		h.Inherit()
 	}
 	request := c.half[clientSide].pending.data()
-	if h.mayRepeat() || h.hasJoined() {
+	if h.mayRepeat() {
 		h.repeat = l.pool.store(request)
 	}
 	h.handed = len(request)
+	s.sent = 0
 	h.ackOverdue = false
 	if c.server.Path() == "" {
 		h.ackDue = l.tick + ticks(backend.ConnectTimeout(c.frontend.settings.Load()))
@@ -261,10 +262,23 @@ func (l *loop) attachIdle(c *conn, h *httpState, s *serverConn) {
 // handleServerConnEvent deals with what epoll reports of a serverConn.
 func (l *loop) handleServerConnEvent(s *serverConn, events sock.Events) {
 	switch c := s.user; {
+	case s.http2 == nil || (c != nil && !c.isPastConnect()):
+		l.passServerEvent(s, events)
+	// The event reports input on a TCP socket, but no EOF or error. One short read drains such a
+	// socket, so the read can join a batch.
+	case c != nil && events&^sock.Writable == sock.Readable && !s.isUnix:
+		l.serverReads = append(l.serverReads, serverRead{id: s.id})
+	default:
+		l.exchangeFrames(s)
+		l.passServerEvent(s, sock.Readable|sock.Writable)
+	}
+}
+
+// passServerEvent reports the events of a socket, or of its HTTP/2 stream, to its user or to the pool.
+func (l *loop) passServerEvent(s *serverConn, events sock.Events) {
+	switch c := s.user; {
 	case c != nil:
 		l.handleEvent(c, serverSide, events)
-	case s.http2 != nil:
-		l.onHTTP2ServerEvent(s, events)
 	case events != sock.Writable && !s.isSilent():
 		l.idleServers.remove(s.key, s)
 	}

@@ -80,9 +80,6 @@ func (s *idleSearch) resume(l *loop) {
 func (l *loop) unwatchServerConn(s *serverConn) {
 	delete(l.serverConns, s.id)
 	l.poller.Remove(s.fd)
-	if s.http2 != nil {
-		s.http2.isDirty = false // the next loop's poller reports the socket's state anew
-	}
 }
 
 // adoptIdle adds another loop's idle connection to the pool.

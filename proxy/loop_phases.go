@@ -23,7 +23,7 @@ const (
 	phaseNoSlot                       // an HTTP/2 stream that waits for a connection slot
 	phaseQueued                       // waits in the queue for a free server
 	phasePaused                       // waits for a server that has just failed
-	phaseNoFiles                      // waits for a descriptor, another loop (makeRoom) or a connect (awaitsOtherConnect)
+	phaseNoFiles                      // waits for a descriptor to connect with, or for another loop, see makeRoom
 	phaseBacklogFull                  // waits for room in the backlog of a server on a Unix socket
 	phaseConnecting                   // waits for a connect; also while a server is being selected
 	phaseServerHandshake              // in the TLS handshake with the server

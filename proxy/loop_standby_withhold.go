@@ -195,9 +195,6 @@ func (c *conn) hasTCPServer() bool {
 func (l *loop) release(c *conn) {
 	sock.Release(c.half[serverSide].fd)
 	if c.isPastConnect() && c.reachesServer() {
-		if c.half[serverSide].is(speaksHTTP2) {
-			l.markServerDirty(l.http.at(c.index).server)
-		}
 		l.handleEvent(c, serverSide, sock.Writable)
 	}
 }

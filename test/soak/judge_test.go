@@ -28,7 +28,6 @@ const (
 	lostInRestart  outcome = "failed visibly: a server restarted"
 	lostToClose    outcome = "failed visibly: crossed a close on a used connection, and never ran"
 	lostToSurplus  outcome = "failed visibly: late surplus bytes, and it cannot be repeated"
-	lostWithLink   outcome = "failed visibly: another gRPC call of its client crashed their connection"
 	lostInStall    outcome = "failed visibly: the machine stalled"
 	behindLast     outcome = "failed visibly: pipelined behind the last response"
 	wrongForeign   outcome = "WRONG: bytes of another exchange"
@@ -144,8 +143,6 @@ func (w *world) judgeFailure(c *call) outcome {
 		return refusedFull
 	case w.metRestart(c):
 		return lostInRestart
-	case w.sharedACrash(c):
-		return lostWithLink
 	case exposed && slices.Contains(c.after, lateSurplus):
 		return lostToSurplus
 	case exposed && !ran && w.closedUnannounced(c):
@@ -164,19 +161,6 @@ func (w *world) judgeFailure(c *call) outcome {
 func (w *world) metRestart(c *call) bool {
 	return slices.ContainsFunc(w.restarts, func(r restart) bool {
 		return (r.server/serversPerService == c.service || !w.alwaysShares()) && r.began.Before(c.ended) && c.sent.Before(r.ended)
-	})
-}
-
-// sharedACrash reports whether c is a gRPC call that may have shared its server connection with a call
-// at which the server closed that connection. Only the calls of one client may share.
-func (w *world) sharedACrash(c *call) bool {
-	return c.protocol == grpc && slices.ContainsFunc(w.calls, func(other *call) bool {
-		return other.client == c.client &&
-			other.fault == crashes &&
-			len(other.runs) > 0 &&
-			(len(c.runs) == 0 || c.runs[0].link == other.runs[0].link) &&
-			other.sent.Before(c.ended) &&
-			c.sent.Before(other.ended)
 	})
 }
 

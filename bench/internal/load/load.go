@@ -38,7 +38,6 @@ type Shape struct {
 	Life     int  // operations per connection; 0: no limit
 	Sources  int  // client addresses
 	Workers  int  // operations in flight
-	Single   bool // a connection of HTTP/2 has one operation in flight, instead of several
 
 	// A slice has so many volleys. In a volley, every worker makes Each operations.
 	Volleys, Each int
@@ -106,7 +105,7 @@ func (t *target) nextWorker() worker {
 	switch n := len(t.workers); {
 	case t.Protocol != HTTP2 && t.Protocol != GRPC:
 		return newClient(t).operate
-	case t.Single || n%streamsPerConnection == 0:
+	case n%streamsPerConnection == 0:
 		return newHTTP2Client(t).operate
 	default:
 		return t.workers[n-1]

@@ -67,8 +67,8 @@ func requestMetrics(s proxy.HTTPStats, m metrics.Sink) {
 	}
 	m.Counter("maintenance_responses", s.Maintenance, "Requests answered with status 503 because of maintenance.")
 	m.Gauge("server_connections_idle", s.IdleConns, "Idle server connections in the pool.")
-	m.Counter("requests_reusing", s.Reused, "Requests sent over a connection from the pool, or beside other gRPC calls.")
-	m.Counter("requests_repeated", s.Repeated, "Requests sent again because the server had closed the reused connection, or refused a gRPC call.")
+	m.Counter("requests_reusing", s.Reused, "Requests sent over a connection from the pool.")
+	m.Counter("requests_repeated", s.Repeated, "Requests sent again because the server had closed the reused connection.")
 }
 
 func compressionMetrics(c proxy.CompressionCounts, m metrics.Sink) {

@@ -21,11 +21,10 @@ const Protocol = "h2"
 const Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 // Conn is one end of an HTTP/2 connection. Calls on a Conn or its streams may leave work for the
-// caller: Output to send, and streams of NextReady to serve.
+// caller: Output to send and, at the server's end, streams of NextReady to serve.
 type Conn struct {
 	onFault  func(Fault) // may be nil
 	isClient bool
-	client   clientEnd
 
 	// Receiving.
 	preface string  // the part of the client's preface that is still expected
@@ -35,7 +34,7 @@ type Conn struct {
 	// received counts the bytes of DATA that no WINDOW_UPDATE for the connection has covered. It is
 	// negative if confirmData has granted bytes in advance.
 	received int
-	spare    *int // what is left of the reserve for enlarging the streams' receive windows
+	spare    int // what is left of spareWindow, the reserve for enlarging the streams' receive windows
 	decoder  *hpack.Decoder
 	block    headerBlock
 	budgets  budgets
@@ -89,7 +88,7 @@ func NewServer(timeouts Timeouts, now time.Time, onFault func(Fault)) *Conn {
 
 func (c *Conn) init(now time.Time) {
 	*c = Conn{
-		window: defaultWindow, initialWindow: defaultWindow, spare: new(spareWindow),
+		window: defaultWindow, initialWindow: defaultWindow, spare: spareWindow,
 		finalID: maxStreamID, budgets: fullBudgets(), origin: now,
 	}
 	c.decoder = hpack.NewDecoder(defaultTableSize, c.onField)
@@ -137,7 +136,7 @@ func (c *Conn) Buffered() (bytes int) {
 	if c.block.open {
 		bytes += cap(c.block.lines) + cap(c.block.cookie)
 	}
-	return bytes + c.client.skipped
+	return bytes
 }
 
 // outputs holds the output buffers, so that an idle connection needs none.
@@ -158,17 +157,11 @@ func (c *Conn) outputRoom() int { return maxOutput - len(c.Output()) }
 // when the peer does not read the replies to its own frames.
 func (c *Conn) WantsInput() bool { return c.outputRoom() > -2*maxOutput }
 
-// freeStreams holds closed streams for reuse.
+// freeStreams holds closed server-side streams for reuse.
 var freeStreams = sync.Pool{New: func() any { return new(Stream) }}
 
-func (s *Stream) recycle() {
-	s.Owner = nil
-	s.conn = nil
-	freeStreams.Put(s)
-}
-
 // NextReady returns a stream that is new, or on which Read or Write may now succeed or fail. It
-// returns nil if there is none.
+// returns nil if there is none, and always at the client's end.
 func (c *Conn) NextReady() (next *Stream) {
 	for next == nil && c.served < len(c.ready) {
 		s := c.ready[c.served]
@@ -181,7 +174,9 @@ func (c *Conn) NextReady() (next *Stream) {
 			s.seen = true
 			next = s
 		} else if !s.isOpen { // the stream has left c.streams, so this was the last reference
-			s.recycle()
+			s.Owner = nil
+			s.conn = nil
+			freeStreams.Put(s)
 		}
 	}
 	if c.served == len(c.ready) {
@@ -198,7 +193,7 @@ func (c *Conn) NextReady() (next *Stream) {
 func (c *Conn) Ready() int { return len(c.ready) - c.served }
 
 func (c *Conn) markReady(s *Stream) {
-	if !s.isReady && !s.closed && !s.isDelayed {
+	if !s.isReady && !s.closed && !s.isDelayed && !c.isClient {
 		s.isReady, c.ready = true, append(c.ready, s)
 	}
 }
@@ -252,7 +247,7 @@ func (c *Conn) Broken() bool { return c.stage == failed }
 func (c *Conn) Abort() {
 	c.stage, c.partial, c.block = failed, nil, headerBlock{}
 	for _, s := range c.streams.all() {
-		s.cutOff(codeLost)
+		s.cutOff(codeInternal)
 	}
 }
 

@@ -70,7 +70,6 @@ const (
 	settingMaxStreams    = 3
 	settingInitialWindow = 4
 	settingMaxFrameSize  = 5
-	settingMaxHeaderList = 6
 
 	settingSize = 6
 )

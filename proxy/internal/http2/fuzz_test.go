@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"io"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -136,7 +135,7 @@ func addScripts(f *testing.F) {
 // checkInvariants checks the bookkeeping of c. held are the streams that were not closed.
 func checkInvariants(t *testing.T, c *Conn, held ...*Stream) {
 	equal(t, c.held, len(held))
-	reserve := *c.spare
+	reserve := c.spare
 	for _, s := range held {
 		reserve += s.in.size - defaultWindow
 		if len(s.in.body.buf) > s.in.size || s.in.window < 0 {
@@ -145,16 +144,16 @@ func checkInvariants(t *testing.T, c *Conn, held ...*Stream) {
 		if s.err == nil && !s.in.ended {
 			equal(t, s.in.window+s.in.body.used+s.in.freed, s.in.size)
 		}
-		equal(t, slices.Contains(c.streams, s), s.err == nil && (!s.in.ended || !s.out.ended))
+		equal(t, c.streams.get(s.id) == s, s.err == nil && (!s.in.ended || !s.out.ended))
 	}
 	for i, s := range c.streams {
-		equal(t, s.isOpen && s.conn == c && (i == 0 || c.streams[i-1].id < s.id || s.id == unsentID), true)
+		equal(t, s.isOpen && s.conn == c && (i == 0 || c.streams[i-1].id < s.id), true)
 	}
 	equal(t, reserve, spareWindow)
 	for _, s := range c.blocked {
-		equal(t, s.isBlocked && slices.Contains(c.streams, s), true)
+		equal(t, s.isBlocked && c.streams.get(s.id) == s, true)
 	}
-	equal(t, c.window >= 0 && *c.spare >= 0, true)
+	equal(t, c.window >= 0 && c.spare >= 0, true)
 }
 
 // checkOrder fails if a stream has HEADERS or DATA after its end, or anything follows an error.
@@ -219,36 +218,27 @@ func FuzzServer(f *testing.F) {
 func FuzzClient(f *testing.F) {
 	addScripts(f)
 	f.Fuzz(func(t *testing.T, choices []byte) {
-		p, first := serve(t)
-		c, held := p.conn, []*Stream{first}
+		p, c := serve(t)
 		var frames []string
-		responses := map[*Stream]string{}
+		var response string
 		for s := script(choices[:min(len(choices), 1000)]); len(s) > 0; {
-			action, n := s.next()%8, s.next()
-			i := n % len(held)
-			switch stream := held[i]; {
+			switch action, n := s.next()%8, s.next(); {
 			case action < 3:
-				s.frame(p, min(stream.id, c.lastID)-uint32(n/250*2), ":status=200", ":status=100", ":status=204", ":status=200|content-length=2", "grpc-status=0")
-			case action < 6 && stream.out.begun:
-				responses[stream] += s.use(stream)
+				s.frame(p, c.lastID-uint32(n/250*2), ":status=200", ":status=100", ":status=204", ":status=200|content-length=2", "grpc-status=0")
+			case action < 6 && c.stream.out.begun:
+				response += s.use(c)
 			case action < 6:
-				_, _ = stream.Write([]byte(s.of(getLines+"\r\n", postLines+chunked, postLines+"Content-Length: 2\r\n\r\n"))) // may have been reset
+				_, _ = c.Write([]byte(s.of(getLines+"\r\n", postLines+chunked, postLines+"Content-Length: 2\r\n\r\n"))) // may have been reset
 			case action == 7:
 				frames = append(frames, p.frames()...)
-			case n >= 128 && len(held) < 4:
-				held = append(held, c.Open(nil, nil, p.now))
 			default:
-				if stream.err == nil && stream.in.drained() {
-					checkResponse(t, responses[stream])
+				if c.Reusable() {
+					checkResponse(t, response)
 				}
-				delete(responses, stream)
-				stream.Close()
-				held[i] = c.Open(nil, nil, p.now)
+				c.Next()
+				response = ""
 			}
-			for stream := c.NextReady(); stream != nil; stream = c.NextReady() {
-				equal(t, slices.Contains(held, stream), true)
-			}
-			checkInvariants(t, c, held...)
+			checkInvariants(t, &c.Conn, &c.stream)
 		}
 		checkOrder(t, append(frames, p.frames()...))
 	})

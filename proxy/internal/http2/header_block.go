@@ -77,19 +77,12 @@ func (c *Conn) onFragment(f frame, fragment []byte) Code {
 		err = c.decoder.Close()
 	}
 	b.continuations++
-	most := maxContinuations
-	if c.isClient {
-		most = 2 * maxSkippedBlock / maxFrameSize
-		if b.size > maxHeaderList || b.continuations > maxContinuations {
-			c.client.skipped = max(c.client.skipped, b.continuations*maxFrameSize)
-		}
-	}
 	switch {
-	case (b.size > maxHeaderList && !c.isClient) || err == hpack.ErrStringLength: //nolint:errorlint // hpack does not wrap it
+	case b.size > maxHeaderList || err == hpack.ErrStringLength: //nolint:errorlint // hpack does not wrap it
 		c.fail(FaultHeaderSize, codeCalm)
 	case err != nil:
 		return codeCompression
-	case b.continuations > most:
+	case b.continuations > maxContinuations:
 		c.fail(FaultContinuation, codeCalm)
 	case !b.open:
 		code := c.onBlock(b)
@@ -209,8 +202,6 @@ func (c *Conn) onBlock(b *headerBlock) Code {
 		s.retire()
 	case s.in.ended:
 		s.reject(codeStreamClosed)
-	case b.size > maxHeaderList:
-		s.Abandon()
 	case s.in.begun:
 		s.receiveTrailer(b)
 	default:

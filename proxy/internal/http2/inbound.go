@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io"
 	"strconv"
-	"time"
 
 	"pen/proxy/internal/http1"
 )
@@ -25,13 +24,7 @@ type inbound struct {
 	window int // bytes of DATA that the peer may still send on the stream
 	size   int // the full receive window: window plus the bytes that are buffered or in freed
 	freed  int // bytes that were read, or were padding, and that no WINDOW_UPDATE has returned yet
-
-	updatedAt time.Duration // the connection's time at the latest WINDOW_UPDATE, or when the stream began
 }
-
-// maxHalfWindowTime is how long half a window may take for the window to grow. A slower stream is not
-// limited by its window, and would keep a part of the reserve from those that are.
-const maxHalfWindowTime = time.Second
 
 // maxInterim is how many bytes of interim responses may be unread when another head arrives. Flow
 // control does not apply to them.
@@ -104,7 +97,6 @@ func (s *Stream) receiveResponse(b *headerBlock) {
 		s.in.chunked = true
 	}
 	s.in.text, s.in.left, s.in.begun, s.in.ended = append(head, "\r\n"...), b.length, !interim, b.endsStream
-	s.conn.markReady(s)
 	s.retireIfEnded()
 }
 
@@ -214,21 +206,17 @@ func (in *inbound) drained() bool {
 }
 
 // free notes that n bytes of the receive window are free again. Unless the message has ended, it
-// sends a WINDOW_UPDATE once half of the window is free, and enlarges it if both ends keep up.
+// sends a WINDOW_UPDATE once half of the window is free, and enlarges it if the reader keeps up.
 func (s *Stream) free(n int) {
 	in, c := &s.in, s.conn
 	in.freed += n
 	if in.ended || in.freed < in.size/2 {
 		return
 	}
-	if in.body.used == 0 && c.now-in.updatedAt <= maxHalfWindowTime {
-		more := min(in.size, maxStreamWindow-in.size, *c.spare)
-		in.size += more
-		in.freed += more
-		*c.spare -= more
+	if more := min(in.size, maxStreamWindow-in.size, c.spare); in.body.used == 0 {
+		in.size, in.freed, c.spare = in.size+more, in.freed+more, c.spare-more
 	}
 	c.sendNumbers(frameWindowUpdate, s.id, uint32(in.freed))
-	in.window += in.freed
+	in.window = in.window + in.freed
 	in.freed = 0
-	in.updatedAt = c.now
 }

@@ -28,9 +28,8 @@ const (
 
 	maxOutput = 64 << 10 // streams wait while this many bytes of output are unsent
 
-	// maxHeaderList bounds the decoded size of a header block; a client's larger block ends the
-	// connection. A request within this bound gets status 431 if its head exceeds http1.MaxHeadSize as
-	// HTTP/1.1.
+	// maxHeaderList bounds the decoded size of a header block; a larger block ends the connection. A
+	// request within this bound gets status 431 if its head exceeds http1.MaxHeadSize as HTTP/1.1.
 	maxHeaderList    = 4 * http1.MaxHeadSize
 	maxContinuations = 2 * maxHeaderList / maxFrameSize
 )

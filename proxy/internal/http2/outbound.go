@@ -15,6 +15,7 @@ type outbound struct {
 	lastFrame    uint64 // the value of conn.frames after this stream's latest HEADERS or DATA
 	begun, ended bool   // begun: the final head was sent; ended: END_STREAM was sent, or cutOff ended the request
 	isHEAD       bool   // client's end only: the request's method is HEAD
+	secure       bool   // client's end only: the request's scheme is https
 }
 
 // Write takes the next bytes of the message to send, as HTTP/1, and returns how many. It discards
@@ -76,20 +77,14 @@ func (s *Stream) CloseWrite() {
 // closed.
 func (s *Stream) HasWindow() bool { return s.out.window > 0 }
 
-func (s *Stream) sendWindow() int {
-	if s.conn.isClient && len(s.conn.streams) > 1 {
-		return min(s.out.window, s.sharedWindow())
-	}
-	return min(s.out.window, s.conn.window)
-}
+func (s *Stream) sendWindow() int { return min(s.out.window, s.conn.window) }
 
 func (s *Stream) sendHead(fields []byte) {
 	c, d := s.conn, &s.out.decoder
 	b, start := c.beginBlock()
 	if d.IsRequest {
-		c.assignID(s)
 		scheme := byte(indexHTTP)
-		if c.client.secure {
+		if s.out.secure {
 			scheme = indexHTTPS
 		}
 		b = appendNamed(append(b, indexed|scheme), indexMethod, d.Method)

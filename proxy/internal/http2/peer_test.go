@@ -50,17 +50,17 @@ func dial(t testing.TB, settings ...h2.Setting) *peer {
 	return p
 }
 
-// serve returns a server whose SETTINGS are on their way, and the stream for its first request.
-func serve(t testing.TB, settings ...h2.Setting) (*peer, *Stream) {
-	p := newPeer(t)
-	c := NewClient(true, p.now)
+// serve returns a server, and its Client before the first request.
+func serve(t testing.TB) (*peer, *Client) {
+	p, c := newPeer(t), NewClient(true)
 	if !bytes.HasPrefix(c.Output(), []byte(h2.ClientPreface)) {
 		t.Fatalf("the client begins with %q", c.Output())
 	}
 	c.Sent(len(h2.ClientPreface))
-	p.conn = c
-	p.must(p.WriteSettings(settings...))
-	return p, c.Open(nil, nil, p.now)
+	c.Next()
+	p.conn = &c.Conn
+	p.must(p.WriteSettings())
+	return p, c
 }
 
 func window(n uint32) h2.Setting { return h2.Setting{ID: h2.SettingInitialWindowSize, Val: n} }

@@ -9,7 +9,9 @@ import (
 
 // Receive consumes bytes from the peer, in pieces of any size.
 func (c *Conn) Receive(in []byte, now time.Time) {
-	c.advance(now)
+	if !c.isClient { // budgets and timeouts apply only to a peer that is a client
+		c.advance(now)
+	}
 	c.gotEnd = false
 	if n := min(len(c.preface), len(in)); n > 0 {
 		if string(in[:n]) != c.preface[:n] {
@@ -232,10 +234,6 @@ func (c *Conn) onSettings(f frame) Code {
 			return codeFlowControl
 		case id == settingInitialWindow:
 			initial = int(value)
-		case id == settingMaxStreams:
-			c.client.maxStreams = int(min(value, MaxStreams))
-		case id == settingMaxHeaderList:
-			c.client.maxHead = int(min(value, maxSharedHead))
 		case id == settingTableSize:
 			c.shrinkTable = true
 		}
@@ -301,11 +299,10 @@ func (c *Conn) onWindowUpdate(f frame) Code {
 	case n == 0:
 		return codeProtocol
 	case f.stream == 0:
-		wasShut := c.window <= 0 || (c.isClient && c.window <= c.reserve())
+		wasShut := c.window <= 0
 		if !addToWindow(&c.window, n) {
 			return codeFlowControl
 		}
-		c.client.peakWindow = max(c.client.peakWindow, c.window)
 		if wasShut {
 			c.unblock()
 		}

@@ -49,7 +49,6 @@ var (
 func (c *Conn) open(s *Stream, id uint32) {
 	*s = Stream{conn: c, id: id}
 	s.in.window, s.in.size, s.out.window = defaultWindow, defaultWindow, c.initialWindow
-	s.in.updatedAt = c.now
 	c.streams.add(s)
 	c.held++
 }
@@ -118,13 +117,10 @@ func (s *Stream) Close() {
 		s.conn.admitDelayed()
 	}
 	s.conn.held--
-	*s.conn.spare += s.in.size - defaultWindow
+	s.conn.spare += s.in.size - defaultWindow
 	s.in.discard()
 	s.in = inbound{window: s.in.window}
 	s.err = ErrReset
-	if s.conn.isClient && !s.isReady { // otherwise NextReady does this
-		s.recycle()
-	}
 }
 
 // linger discards a frame of a closed stream, whose response was complete before its request. Some
@@ -152,9 +148,6 @@ func (s *Stream) reject(code Code) {
 func (s *Stream) fail(code Code) {
 	s.err = ErrReset
 	s.code = code
-	if s.conn.isClient {
-		s.conn.client.failures++
-	}
 	s.in.discard()
 	s.retire()
 }
@@ -192,9 +185,6 @@ func (s *Stream) retire() {
 		s.isDelayed, c.admission.delayed = false, without(c.admission.delayed, s)
 	}
 	c.markReady(s)
-	if c.isClient && len(c.streams) == 1 { // the last stream may use the window's reserve
-		c.unblock()
-	}
 }
 
 func without(all []*Stream, s *Stream) []*Stream {

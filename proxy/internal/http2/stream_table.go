@@ -21,7 +21,7 @@ func (t streamTable) get(id uint32) *Stream {
 	return nil
 }
 
-// add appends a stream, whose id must not be below any other.
+// add appends a stream, whose id must be above all others.
 func (t *streamTable) add(s *Stream) { s.isOpen, *t = true, append(*t, s) }
 
 func (t *streamTable) remove(s *Stream) { s.isOpen, *t = false, without(*t, s) }

@@ -216,12 +216,11 @@ func TestClientReadsResponses(t *testing.T) {
 				p.must(err)
 				p.piece = piece
 				p.message(c.sent...)
-				equal(t, p.conn.Reusable(), false)
+				equal(t, client.Reusable(), false)
 				equal(t, read(client, piece), c.want)
 				_, reset := client.ResetCode()
 				equal(t, reset, c.want == "")
-				client.Close()
-				equal(t, p.conn.Reusable(), c.want != "")
+				equal(t, client.Reusable(), c.want != "")
 			}
 		})
 	}
@@ -250,9 +249,9 @@ func TestClientAtTheEndOfACall(t *testing.T) {
 			equal(t, read(client, whole), c.want)
 			code, _ := client.ResetCode()
 			equal(t, code, c.code)
-			client.Close()
-			equal(t, p.conn.Reusable(), c.reusable)
-			if _, err = write(p.conn.Open(nil, nil, p.now), getLines+"\r\n", whole); p.conn.stage == running {
+			equal(t, client.Reusable(), c.reusable)
+			client.Next()
+			if _, err = write(client, getLines+"\r\n", whole); c.reusable {
 				p.expect("HEADERS 3 :scheme=https|:method=GET|:path=/|:authority=a; END 3")
 			} else if !errors.Is(err, ErrReset) {
 				t.Errorf("the next request got %v", err)
@@ -263,7 +262,7 @@ func TestClientAtTheEndOfACall(t *testing.T) {
 
 func TestClientDoesNotResetAnUnusedStream(t *testing.T) {
 	p, client := serve(t)
-	client.Close()
+	client.Next()
 	p.expect("")
 }
 
