@@ -48,10 +48,11 @@ func (n dnsNode) Failed(s *state.Service) map[int]bool {
 }
 
 // mayBeRemoved reports whether a server has failed as one does that no longer exists. A replica is known
-// to answer, and a server whose failed check is ignored still has clients.
+// to answer, and a server whose failed check is ignored still has clients. So has one with connections, which
+// on_down and `wait` find only by its address.
 func mayBeRemoved(s *proxy.ServerStats) bool {
 	isOutByCheck := s.Down.Since != 0 && s.Skipped && !health.WrongRole(s.Down.Reason)
-	return isOutByCheck || s.FailedAt != 0
+	return (isOutByCheck || s.FailedAt != 0) && s.Conns == 0
 }
 
 // proposeFromDNS proposes what follows from a lookup.
