@@ -96,6 +96,8 @@ func (c *checkRun) routeAnswer(at position, s *state.Service, a state.Answer) {
 		c.errorf(at, "%s: an answer needs http in a service of TCP, and behind TLS also ssl_certificate", at.word)
 	case isInQuotes(a.Body):
 		c.warnf(at, "%s: the quotes are sent as part of the body", at.word)
+	case a.Body == "nocase":
+		c.refuseWordsf(at, "%s: nocase would be sent as the body: write it before respond", at.word)
 	}
 	c.conditionAsText(at, a.Body)
 }

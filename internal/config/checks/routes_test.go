@@ -158,6 +158,7 @@ func TestCheckOfAnswersInRoutes(t *testing.T) {
 		{"http\nroute a.test respond 200 \"a b\"\n", "warning: route a.test: the quotes are sent"},
 		{"http\nroute a.test respond 200 a #b\n", `warning: route: "#b" begins a comment`},
 		{"http\nroute a.test respond 403 unless client office\n", "error: route a.test takes no condition"},
+		{"http\nroute */admin respond 404 nocase\n" + own, "error: route */admin: nocase would be sent as the body"},
 		{"http\nroute * respond 200\nhealth tcp\n" + own, "route * answers all clients"},
 		{"http\nroute a.test respond 403\nroute a.test shop\n" + fixture.ShopService, "error: route a.test is set twice"},
 		{"http\nroute */admin respond 403 secret\nroute a.test shop\n" + fixture.ShopService, "error: route a.test lets requests bypass route */admin respond 403: add `route a.test/admin respond 403`"},
