@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"net/netip"
 	"strconv"
+	"strings"
 
 	"pen/state"
 )
@@ -179,7 +180,7 @@ func (r *rule) appendField(out []byte, v *variables) []byte {
 	out = append(append(out, r.name...), ": "...)
 	valueAt := len(out)
 	for _, part := range r.value {
-		if (part.Variable == state.VarCert && v.certificate == nil) || (part.Variable == state.VarUser && v.user == "") {
+		if (part.Variable == state.VarCert && v.certificate == nil) || (part.Variable == state.VarUser && !fitsField(v.user)) {
 			return out[:begin]
 		}
 		out = v.appendTo(append(out, part.Text...), part.Variable)
@@ -243,3 +244,7 @@ func appendSubject(out []byte, subject string) []byte {
 	}
 	return out
 }
+
+// fitsField reports whether a server would read a user's name as it is. It drops a final blank, and would take
+// "ann " for ann.
+func fitsField(user string) bool { return user != "" && !strings.HasSuffix(user, " ") }
