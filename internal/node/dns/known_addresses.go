@@ -70,15 +70,18 @@ func KeepAddresses(file, now *state.View) (*state.View, error) {
 	return FillAddresses(v, now, now)
 }
 
-// KeepWithdrawn returns the settings of a backup without the addresses that its servers have lost in now. Such
-// an address may have another owner, and if that answers, no lookup withdraws the address again.
-func KeepWithdrawn(backup, now *state.View) (*state.View, error) {
+// KeepLookups returns the settings of a backup with what lookups have found for its servers in now. A former
+// address may have another owner, and a former withdrawal would take a working server out.
+func KeepLookups(backup, now *state.View) (*state.View, error) {
 	var ops []state.Op
 	for _, s := range backup.Services {
+		if s.Resolve <= 0 {
+			continue
+		}
 		have := config.ServiceOrEmpty(now, s.Name)
 		for _, sl := range Servers(s) {
 			at := Server{s.Numbers.Of(sl.index), sl.Server}.counterpart(have)
-			if at != nil && at.Host == sl.Host && at.IP == state.Withdrawn {
+			if at != nil && at.Host == sl.Host && at.IP.IsValid() && at.IP != sl.IP {
 				ops = append(ops, state.SetServer{
 					Service: s.Name,
 					Index:   sl.index,

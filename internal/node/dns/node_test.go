@@ -156,19 +156,35 @@ func TestNoMergeBringsAWithdrawnAddressBack(t *testing.T) {
 	}
 }
 
-func TestARestoreKeepsAWithdrawal(t *testing.T) {
+func TestARestoreKeepsWhatLookupsHaveFound(t *testing.T) {
 	z := newZone(t, 5, "www=10.0.0.1", "app=10.0.1.1")
-	backup := z.machine.View()
+	restore := func(backup *state.View) {
+		restored, err := KeepLookups(backup, z.machine.View())
+		if err != nil {
+			t.Fatal(err)
+		}
+		z.must(state.Diff(z.machine.View(), restored)...)
+	}
+	first := z.machine.View()
 	z.name("www", noSuchName)
 	z.name("app", "10.0.1.2")
 	z.here.fail(0)
 	z.round()
-	restored, err := KeepWithdrawn(backup, z.machine.View())
+	second := z.machine.View()
+	restore(first)
+	z.want("a backup with former addresses", "withdrawn 10.0.1.2")
+
+	z.name("www", "10.0.0.1")
+	z.round()
+	restore(second)
+	z.want("a backup with a withdrawal", "10.0.0.1 10.0.1.2")
+
+	pinned, err := first.Preview(state.Command{Ops: []state.Op{state.Set{Option: state.OptResolve, Value: state.Int(0)}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	z.must(state.Diff(z.machine.View(), restored)...)
-	z.want("after the restore", "withdrawn 10.0.1.1")
+	restore(pinned)
+	z.want("a backup with no resolve", "10.0.0.1 10.0.1.1")
 }
 
 func TestAPinnedServerKeepsItsAddress(t *testing.T) {
