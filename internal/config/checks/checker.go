@@ -219,7 +219,7 @@ func (c *checkRun) services() {
 		c.missedTargets(s)
 		c.unlimitedTargets(s)
 		c.largerBodyMax(s)
-		c.forgeableCertificates(s)
+		c.forgeableIdentities(s)
 		c.transparent(s)
 		c.survive(s)
 		c.serveStandby(s)

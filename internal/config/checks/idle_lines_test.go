@@ -357,9 +357,10 @@ func TestAForgeableCertificateHeader(t *testing.T) {
 		forged = "can send their own X-Cert to the servers of service app"
 	)
 	for text, want := range map[string]string{
-		app + plain + secure + rule:                                      "clients of service plain " + forged,
-		app + plain + "header request add X-Cert none, " + secure + rule: forged,
-		app + secure + "header request add X-Cert $client_cert_subject":  "clients of service secure " + forged,
+		app + plain + secure + rule:                                                 "clients of service plain " + forged,
+		app + plain + "header request add X-Cert none, " + secure + rule:            forged,
+		app + plain + secure + "auth basic /users\nheader request set X-Cert $user": "clients of service plain " + forged,
+		app + secure + "header request add X-Cert $client_cert_subject":             "clients of service secure " + forged,
 		app + secure + rule:         "",
 		plain + secure + app + rule: "",
 		app + plain + "header request remove x_cert, " + secure + rule:            "",

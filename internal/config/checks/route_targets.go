@@ -93,11 +93,12 @@ func (c *checkRun) forwardedInTargets(statements []config.Statement) {
 	}
 }
 
-// forgeableCertificates reports a header in which s passes on client certificates, if a client can send
+// forgeableIdentities reports a header in which s passes on client certificates or users, if a client can send
 // its own to the same servers.
-func (c *checkRun) forgeableCertificates(s *state.Service) {
+func (c *checkRun) forgeableIdentities(s *state.Service) {
 	for _, rule := range s.Headers {
-		if rule.Response || !strings.Contains(rule.Value, "$client_cert") {
+		namesClient := strings.Contains(rule.Value, "$client_cert") || rule.Uses(state.VarUser)
+		if rule.Response || !namesClient {
 			continue
 		}
 		for _, to := range c.View.Reachable(s) {
