@@ -52,7 +52,7 @@ func (n dnsNode) Failed(s *state.Service) map[int]bool {
 // on_down and `wait` find only by its address.
 func mayBeRemoved(s *proxy.ServerStats) bool {
 	isOutByCheck := s.Down.Since != 0 && s.Skipped && !health.WrongRole(s.Down.Reason)
-	return (isOutByCheck || s.FailedAt != 0) && s.Conns == 0
+	return (isOutByCheck || s.FailedAt != 0) && s.Conns <= s.Pending
 }
 
 // proposeFromDNS proposes what follows from a lookup.

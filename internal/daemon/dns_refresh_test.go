@@ -18,6 +18,7 @@ func TestOnlyAServerThatServesNobodyMayLoseItsAddress(t *testing.T) {
 		{"is taken out", proxy.ServerStats{Skipped: true}, false},
 		{"fails its check", proxy.ServerStats{Down: down, Skipped: true}, true},
 		{"fails its check, and still has a session", proxy.ServerStats{Down: down, Skipped: true, Conns: 1}, false},
+		{"has failed a client, and another is connecting", proxy.ServerStats{FailedAt: 1, Conns: 1, Pending: 1}, true},
 		{"has failed a client", proxy.ServerStats{FailedAt: 1}, true},
 		{"fails a check that is ignored", proxy.ServerStats{Down: down}, false},
 		{"fails a check that is ignored, and a client", proxy.ServerStats{Down: down, FailedAt: 1}, true},

@@ -132,6 +132,7 @@ func (v *Server) release() { v.conns.Add(-1) }
 func (v *Server) stats() ServerStats {
 	st := ServerStats{
 		Conns:    int(v.conns.Load()),
+		Pending:  int(v.connects.Load()),
 		Foreign:  int(v.foreign.Load()),
 		Sent:     v.sent.Load(),
 		Received: v.received.Load(),

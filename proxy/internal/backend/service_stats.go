@@ -11,6 +11,7 @@ import (
 // ServerStats are the statistics of one server on this node.
 type ServerStats struct {
 	Conns    int        // connections and pending connects
+	Pending  int        // the part of Conns that is still connecting
 	Foreign  int        // the part of Conns that is on draining nodes
 	Sent     uint64     // bytes read from clients for the server
 	Received uint64     // bytes read from the server
