@@ -38,6 +38,9 @@ const (
 	commitTime = 4 * time.Second
 )
 
+// errInterrupted ends a change whose requester has left, and may have made a newer change by now.
+var errInterrupted = errors.New("nothing was changed: the command was interrupted")
+
 // A triesRequest is a round of tries, see outage.Round.
 type triesRequest struct {
 	Side     outage.Side   `json:"side"`
@@ -68,10 +71,13 @@ func (d *daemon) objectToOutages(ctx context.Context, r *review.Review, c state.
 	}
 	limited, cancel := limitTries(ctx)
 	defer cancel()
+	// A wait for another change can leave too little time for the two rounds that decide.
+	isLate := endsWithin(limited, 2*outage.MaxRound)
 	outages := outage.Find(limited, t.change, t.round)
+	isCutShort := isLate && endsWithin(limited, triesReplyTime) // the holder ends its round early
 	switch {
-	case control.HasLeft(ctx): // the requester may have made a newer change by now
-		return errors.New("nothing was changed: the command was interrupted")
+	case control.HasLeft(ctx):
+		return errInterrupted
 	case ctx.Err() != nil:
 		return fmt.Errorf("nothing was changed: try the servers: %w", ctx.Err())
 	}
@@ -79,7 +85,7 @@ func (d *daemon) objectToOutages(ctx context.Context, r *review.Review, c state.
 		switch {
 		case !o.Unsure:
 			r.Object(o.Service, o.Text)
-		case isUsedUp(limited): // as after a wait for another change, which must not excuse this one
+		case isCutShort:
 			r.Object(o.Service, o.Text+"; no time was left for the tries, so try again")
 		default:
 			notice.Warn(ctx, "%s", textfmt.Printable(o.Text)) // it may quote a server
@@ -103,10 +109,10 @@ func limitTries(ctx context.Context) (limited context.Context, cancel context.Ca
 	return limited, cancel
 }
 
-// isUsedUp reports whether the deadline of ctx may have cut a round short. The holder ends its round early.
-func isUsedUp(ctx context.Context) bool {
+// endsWithin reports whether ctx has a deadline within d from now.
+func endsWithin(ctx context.Context, d time.Duration) bool {
 	end, ok := ctx.Deadline()
-	return ok && time.Until(end) <= triesReplyTime
+	return ok && time.Until(end) <= d
 }
 
 // outageChange returns the change between two views, with their files as the data plane would get them.
@@ -173,7 +179,7 @@ func (d *daemon) tryServices(ctx context.Context, c outage.Change, request tries
 	results := make([]outage.Result, len(request.Services))
 	rules := config.NewAddressRules(local, view)
 	for i, err := range d.proxy.TryServices(ctx, view, request.Services, allowed, c.Now) {
-		if err == nil {
+		if err == nil && request.Side == outage.After {
 			err = checkNotOnlyOwnPorts(rules, view.Service(request.Services[i]))
 		}
 		if err != nil {

@@ -152,32 +152,61 @@ func TestAChangeWithoutTimeForItsTriesIsRefused(t *testing.T) {
 	})
 }
 
+// startPenctl sends a command as penctl does. It returns once the node has the command. interrupt is Ctrl-C, and
+// ended is closed when the node has dealt with the command.
+func (w *world) startPenctl(command string) (interrupt func(), ended <-chan struct{}) {
+	began, done := make(chan struct{}), make(chan struct{})
+	server := control.New(control.Options{Handler: func(ctx context.Context, from control.Peer, line string, out io.Writer) {
+		close(began)
+		defer close(done)
+		w.nodes[0].commands.Handle(ctx, from, line, out)
+	}})
+	if err := server.Listen(w.t.Context(), filepath.Join(w.dir, "c"), false); err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(func() { server.Close() })
+	go server.Run(w.t.Context())
+	ctx, cancel := context.WithCancel(w.t.Context())
+	var penctl sync.WaitGroup
+	penctl.Go(func() { control.Client{Addr: server.Addr()}.Ask(ctx, command) })
+	<-began
+	return func() {
+		cancel()
+		penctl.Wait()
+	}, done
+}
+
 func TestAnInterruptedChangeIsNotMade(t *testing.T) {
 	inWorld(t, single, true, func(w *world) {
 		w.startLiveServer()
 		w.writeFile(liveSite)
 		w.works("reload")
-		port, ended := w.writeSlowCheck(liveSite), make(chan struct{})
-		server := control.New(control.Options{Handler: func(ctx context.Context, from control.Peer, line string, out io.Writer) {
-			defer close(ended)
-			w.nodes[0].commands.Handle(ctx, from, line, out)
-		}})
-		if err := server.Listen(w.t.Context(), filepath.Join(w.dir, "c"), false); err != nil {
-			w.t.Fatal(err)
-		}
-		defer server.Close()
-		go server.Run(w.t.Context())
-		ctx, interrupt := context.WithCancel(w.t.Context())
-		var penctl sync.WaitGroup
-		penctl.Go(func() { control.Client{Addr: server.Addr()}.Ask(ctx, "reload") })
+		port := w.writeSlowCheck(liveSite)
+		interrupt, ended := w.startPenctl("reload")
 		try := w.awaitTry(port)
 		interrupt()
-		penctl.Wait()
 		io.WriteString(try, "+PONG\r\n")
 		<-ended
 		if got := w.ask("config"); strings.Contains(got, "redis") {
 			w.t.Errorf("got the settings\n%swant the former ones", got)
 		}
+	})
+}
+
+func TestARollbackThatWasInterruptedInItsWaitIsNotMade(t *testing.T) {
+	inWorld(t, single, true, func(w *world) {
+		w.startLiveServer()
+		w.writeFile(liveSite)
+		w.works("reload")
+		w.changeOver()
+		w.revises("apply -", w.site(liveSite), "revision 1\n")
+		w.revises("apply -", w.site(liveSite, "tracking 77"), "revision 2\n")
+		w.nodes[0].reloadMu.Lock() // as another change does during its tries
+		interrupt, ended := w.startPenctl("rollback")
+		interrupt()
+		w.nodes[0].reloadMu.Unlock()
+		<-ended
+		w.revises("rollback", noUpload, "revision 3\n")
 	})
 }
 

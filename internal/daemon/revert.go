@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 
+	"pen/internal/admin/control"
 	"pen/internal/base/notice"
 	"pen/internal/config"
 	"pen/internal/node/dns"
@@ -15,6 +16,9 @@ import (
 func (d *daemon) Revert(ctx context.Context, by string, file *state.View, check, forced bool) ([]config.Difference, error) {
 	d.reloadMu.Lock()
 	defer d.reloadMu.Unlock()
+	if control.HasLeft(ctx) {
+		return nil, errInterrupted
+	}
 	d.hooks.catchUp(ctx)
 	now := d.state.View()
 	// With revisions, file may have the settings of the previous revision, which must not become the
