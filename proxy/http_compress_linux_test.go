@@ -83,6 +83,18 @@ var compressScenarios = []httpScenario{
 			s.t.Errorf("got %v, %v; want gzip and an error", r.Header, err)
 		}
 	}},
+	{name: "a response that ends an HTTP/1 connection keeps its length", run: func(s *httpRig) {
+		if s.protocol.grpc { // its server speaks HTTP/2
+			return
+		}
+		s.set(state.OptCompress, state.Bool(true))
+		s.rule("", "response set Content-Type text/plain")
+		want := ""
+		if s.protocol.http2 {
+			want = "gzip"
+		}
+		s.want(s.header("/raw/closing-page", "Accept-Encoding", "gzip").Get("Content-Encoding"), want)
+	}},
 	{name: "compress spares event streams", run: func(s *httpRig) {
 		s.set(state.OptCompress, state.Bool(true))
 		s.finish()
@@ -147,47 +159,5 @@ func TestCompressingNeedsNoLargerBuffer(t *testing.T) {
 		if got := len(l.compressor.End(true)) + framing; got > size {
 			t.Errorf("a read for a buffer of %d bytes grows to %d", size, got)
 		}
-	}
-}
-
-// The server closes after each response, as gunicorn's default worker does.
-func TestAClientOfCompressedResponsesOutlastsItsServersConnections(t *testing.T) {
-	page := numberedPage(0)
-	for name, reuse := range map[string]bool{"own connections": false, "http_reuse": true} {
-		t.Run(name, func(t *testing.T) {
-			s := newWeb(t, Options{}, startServer(t, loopback, func(c duplex) {
-				if _, err := http.ReadRequest(bufio.NewReader(c)); err == nil {
-					fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Type: text/html\r\nContent-Length: %d\r\n\r\n%s", len(page), page)
-				}
-				c.Close()
-			}))
-			s.apply(state.SetLevel{Level: state.NewestLevel})
-			s.set(state.OptCompress, state.Bool(true))
-			s.set(state.OptHTTPReuse, state.Bool(reuse))
-			c := s.dial()
-			const request = "POST / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\nContent-Length: 0\r\n\r\n"
-			io.WriteString(c, request)
-			responses := bufio.NewReader(c)
-			for _, next := range []string{request + request, "", ""} {
-				r, err := http.ReadResponse(responses, nil)
-				if err != nil {
-					t.Fatal(err)
-				}
-				body, err := gzip.NewReader(r.Body)
-				if err != nil {
-					t.Fatal(err)
-				}
-				if got := all(t, body); got != page || r.Close {
-					t.Fatalf("got %d bytes and a close: %t; want %d, and none", len(got), r.Close, len(page))
-				}
-				r.Body.Close()
-				io.WriteString(c, next)
-			}
-			c.CloseWrite()
-			if rest := all(t, responses); rest != "" {
-				t.Errorf("got %q after the last response", rest)
-			}
-			eventually(t, "the server has no client", func() bool { return s.Servers("")[0].Conns == 0 })
-		})
 	}
 }

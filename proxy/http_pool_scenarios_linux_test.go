@@ -216,6 +216,9 @@ func serveRaw(w http.ResponseWriter, how string) {
 	case "close":
 		io.WriteString(conn, ok)
 		return
+	case "closing-page":
+		io.WriteString(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2000\r\n\r\n"+strings.Repeat("a", 2000))
+		return
 	case "surplus":
 		io.WriteString(conn, ok+ok)
 	case "late":

@@ -30,8 +30,7 @@ func (x *Exchange) negotiate(out []byte, begin int) []byte {
 		compress := x.mayCompress(line, &c)
 		x.responses.head.compressed = compress
 		x.compression.stream = deflate.Stream{}
-		x.hidesClose = compress && x.onlyServerCloses()
-		change = headChange{retags: compress, encodes: compress, addsVary: !c.varies, dropsClose: x.hidesClose}
+		change = headChange{retags: compress, encodes: compress, addsVary: !c.varies}
 	}
 	if change == (headChange{}) {
 		return out
@@ -48,26 +47,21 @@ func (x *Exchange) mayCompress(statusLine []byte, c *content) bool {
 	// The size of a compressed page tells an eavesdropper whether a text of his choice occurs in it
 	// (BREACH). To try texts on a secret, he has another site send requests from the victim's browser.
 	exposed := o.foreign && (o.credentials || x.HasLogin()) && (!c.isPublic || c.isPrivate)
+	// After "Connection: close", some clients notice a cut body only by its length.
+	needsLength := c.closes && c.length != noLength && !x.isStream
 	return o.gzip &&
 		!exposed &&
+		!needsLength &&
 		len(x.queue.pending) == 1 && // the offer is that of the latest request
 		(stage == inBody || stage == atChunk) &&
 		bytes.HasPrefix(statusLine, []byte("HTTP/1.1"))
 }
 
-// onlyServerCloses reports whether the server ends its connection after this response, and nothing else ends the
-// client's. A compressed response must not pass that on: with "Connection: close" and no length, some clients take
-// a cut body for a whole one.
-func (x *Exchange) onlyServerCloses() bool {
-	return x.responses.closes && !x.closes && !x.lastOne && !x.incomplete && !x.HasLogin()
-}
-
 // headChange is what compression changes in a response's head.
 type headChange struct {
-	retags     bool // the head is about the compressed representation
-	encodes    bool // a compressed body follows
-	addsVary   bool
-	dropsClose bool
+	retags   bool // the head is about the compressed representation
+	encodes  bool // a compressed body follows
+	addsVary bool
 }
 
 func (c headChange) appendHead(out, head []byte) []byte {
@@ -80,7 +74,6 @@ func (c headChange) appendHead(out, head []byte) []byte {
 			out = appendTag(out, trimBlanks(value))
 		case c.retags && (equalFold(name, "Accept-Ranges") || equalFold(name, contentLength)):
 		case c.encodes && equalFold(name, transferEncoding):
-		case c.dropsClose && isAboutPersistence(name, trimLineEnd(value)):
 		default:
 			out = append(out, line...)
 		}
@@ -101,6 +94,7 @@ type content struct {
 	isFixed             bool // the body must pass as it is
 	isFolded            bool // the head has a folded line, so it may say more than was read
 	isPublic, isPrivate bool
+	closes              bool // the head has "Connection: close"
 	hasVary             bool
 	varies              bool // Vary covers Accept-Encoding
 }
@@ -134,6 +128,8 @@ func readContent(fields []byte) content {
 			c.isFixed = c.isFixed || lists(value, "no-transform")
 			c.isPublic = c.isPublic || lists(value, "public")
 			c.isPrivate = c.isPrivate || lists(value, "private") || lists(value, "no-store")
+		case equalFold(name, "Connection"):
+			c.closes = c.closes || lists(value, "close")
 		case equalFold(name, "Vary"):
 			c.hasVary = true
 			c.varies = c.varies || lists(value, "Accept-Encoding") || lists(value, "*")

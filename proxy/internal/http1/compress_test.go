@@ -39,7 +39,7 @@ func compressing(c *deflate.Compressor, e Edits, secure bool, lines string) *dri
 	e.Compress = true
 	d := &driver{size: MaxHeadSize}
 	d.Init(Rewriter{Mode: state.ForwardedOff, Secure: secure, Router: sameEdits(e)})
-	d.UseCompressor(c)
+	d.UseCompressor(c, false)
 	d.client(crlfs(lines + "|"))
 	return d
 }
@@ -135,6 +135,9 @@ func TestWhichResponsesAreCompressed(t *testing.T) {
 		withPage("HTTP/1.1 404 |Content-Type: text/html|"):                          "untouched",
 		withPage("HTTP/1.0 200 |Content-Type: text/html|"):                          "varies",
 		htmlOK + "Content-Length: 1023||" + page[:1023]:                             "untouched",
+		withPage(htmlOK + "Connection: Upgrade, close|"):                            "varies",
+		withPage(htmlOK + "Connection: keep-alive|"):                                "gzip",
+		htmlOK + "Connection: close|Transfer-Encoding: chunked||" + chunks:          "gzip",
 		htmlOK + "|" + page:                                                         "varies",
 		inChunks + chunks:                                                           "gzip",
 		htmlOK + "Trailer: A|Transfer-Encoding: chunked||" + chunks:                 "untouched",
@@ -191,7 +194,7 @@ func TestATrustedProxysSchemeDecidesAboutBREACH(t *testing.T) {
 	for scheme, want := range map[string]string{"https": "varies", "http": "gzip"} {
 		d := &driver{size: MaxHeadSize}
 		d.Init(Rewriter{Secure: scheme == "http", Router: trustingRouter{sameEdits{Compress: true}}})
-		d.UseCompressor(new(deflate.Compressor))
+		d.UseCompressor(new(deflate.Compressor), false)
 		d.client(crlfs(wantsGzip + "Cookie: a=b|X-Forwarded-Proto: " + scheme + "||"))
 		if got := treatment(sent, d.edited(sent, "")); got != want {
 			t.Errorf("%s: got %q, want %q", scheme, got, want)
@@ -231,35 +234,6 @@ func TestEntityTagsOfCompressedResponses(t *testing.T) {
 	} {
 		if got := compressing(&c, Edits{}, false, sent).out; !bytes.Contains(got, []byte(crlfs(want))) {
 			t.Errorf("%s: the server gets %q, want %s", sent, got, want)
-		}
-	}
-}
-
-func TestACompressedResponseHidesOnlyTheServersClose(t *testing.T) {
-	const closing = htmlOK + "Connection: close|Keep-Alive: timeout=1|"
-	var c deflate.Compressor
-	for name, row := range map[string]struct {
-		request, response string
-		asksToClose       bool
-		wantsClose        bool
-		wantsRelease      bool
-	}{
-		"the server closes":    {request: wantsGzip, response: closing, wantsRelease: true},
-		"nobody closes":        {request: wantsGzip, response: htmlOK},
-		"the client closes":    {request: wantsGzip + "Connection: close|", response: closing, wantsClose: true},
-		"pen closes":           {request: wantsGzip, response: closing, asksToClose: true, wantsClose: true, wantsRelease: true},
-		"a plain response":     {request: "GET / HTTP/1.1|", response: closing, wantsClose: true},
-		"an unfinished upload": {request: wantsGzip + "Content-Length: 9|", response: closing, wantsClose: true},
-		"a login":              {request: wantsGzip + "Authorization: NTLM abc|", response: closing, wantsClose: true},
-	} {
-		d := compressing(&c, Edits{}, false, row.request)
-		d.asksToClose = row.asksToClose
-		got := d.edited(crlfs(withPage(row.response)), "")
-		if strings.Contains(got, "Connection: close") != row.wantsClose || (d.Step() == Release) != row.wantsRelease {
-			t.Errorf("%s: got %.200q and step %v; want a close: %t, a release: %t", name, got, d.Step(), row.wantsClose, row.wantsRelease)
-		}
-		if row.response == closing && d.Reusable() {
-			t.Errorf("%s: the server's connection counts as reusable", name)
 		}
 	}
 }
