@@ -13,12 +13,8 @@ type compression struct {
 	stream     deflate.Stream
 }
 
-// UseCompressor sets the compressor for the responses with Edits.Compress. Call it after Init. isStream says
-// that the responses are translated to HTTP/2, which has no Connection field.
-func (x *Exchange) UseCompressor(c *deflate.Compressor, isStream bool) {
-	x.compression.compressor = c
-	x.isStream = isStream
-}
+// UseCompressor sets the compressor for the responses with Edits.Compress. Call it after Init.
+func (x *Exchange) UseCompressor(c *deflate.Compressor) { x.compression.compressor = c }
 
 // Compresses reports whether the server's next bytes belong to a body that is being compressed.
 func (x *Exchange) Compresses() bool { return x.responses.head.compressed }

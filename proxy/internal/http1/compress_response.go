@@ -48,7 +48,7 @@ func (x *Exchange) mayCompress(statusLine []byte, c *content) bool {
 	// (BREACH). To try texts on a secret, he has another site send requests from the victim's browser.
 	exposed := o.foreign && (o.credentials || x.HasLogin()) && (!c.isPublic || c.isPrivate)
 	// After "Connection: close", some clients notice a cut body only by its length.
-	needsLength := c.closes && c.length != noLength && !x.isStream
+	needsLength := c.closes && c.length != noLength && !x.requests.edits.HTTP2
 	return o.gzip &&
 		!exposed &&
 		!needsLength &&

@@ -39,7 +39,7 @@ func compressing(c *deflate.Compressor, e Edits, secure bool, lines string) *dri
 	e.Compress = true
 	d := &driver{size: MaxHeadSize}
 	d.Init(Rewriter{Mode: state.ForwardedOff, Secure: secure, Router: sameEdits(e)})
-	d.UseCompressor(c, false)
+	d.UseCompressor(c)
 	d.client(crlfs(lines + "|"))
 	return d
 }
@@ -194,7 +194,7 @@ func TestATrustedProxysSchemeDecidesAboutBREACH(t *testing.T) {
 	for scheme, want := range map[string]string{"https": "varies", "http": "gzip"} {
 		d := &driver{size: MaxHeadSize}
 		d.Init(Rewriter{Secure: scheme == "http", Router: trustingRouter{sameEdits{Compress: true}}})
-		d.UseCompressor(new(deflate.Compressor), false)
+		d.UseCompressor(new(deflate.Compressor))
 		d.client(crlfs(wantsGzip + "Cookie: a=b|X-Forwarded-Proto: " + scheme + "||"))
 		if got := treatment(sent, d.edited(sent, "")); got != want {
 			t.Errorf("%s: got %q, want %q", scheme, got, want)
