@@ -10,9 +10,9 @@ import (
 )
 
 // A primary that was replaced may start again in its old role. With single_primary, a server that
-// returns from a failure or from maint is therefore a newcomer. If a server that is up passes a check
-// after the newcomer has, the two were primaries at the same time, and the newcomer is kept out. If the
-// other server's last pass came before the newcomer's, it is an ordinary failover.
+// returns from a failure, from maint or to DNS is therefore a newcomer. If a server that is up passes a
+// check after the newcomer has, the two were primaries at the same time, and the newcomer is kept out. If
+// the other server's last pass came before the newcomer's, it is an ordinary failover.
 //
 // The verdict "second primary" is stored as the reason for which the server is down, so it is
 // replicated like any other. It outlasts a failure of either primary, since a server that seems to have
@@ -27,10 +27,10 @@ const doubtTime = 5 * time.Minute
 
 // roleEvidence is what this node's checks have shown of a server's role. Service.judging guards it.
 type roleEvidence struct {
-	afterMaint bool      // the server was in maint, and no check has settled its role since
-	claimedAt  time.Time // when the first passing check of a returning server ended
-	aloneAt    time.Time // when a second primary first passed while all other servers were replicas
-	servedAt   time.Time // start of the last check that the server passed without being kept out
+	wasAway   bool      // the server was in maint or not in DNS, and no check has settled its role since
+	claimedAt time.Time // when the first passing check of a returning server ended
+	aloneAt   time.Time // when a second primary first passed while all other servers were replicas
+	servedAt  time.Time // start of the last check that the server passed without being kept out
 	// Checks that this server passes before settledAt make no other server a second primary, see
 	// settleTime.
 	settledAt  time.Time
@@ -43,7 +43,21 @@ type roleEvidence struct {
 func (s *Service) forgetRole(v *Server) {
 	s.judging.Lock()
 	defer s.judging.Unlock()
-	v.role = roleEvidence{afterMaint: v.operatorState() == state.Maint}
+	v.role = roleEvidence{wasAway: v.operatorState() == state.Maint}
+}
+
+// noteRediscovered makes newcomers of the servers that DNS lists again for the slots that they had left.
+// Whether they had failed was forgotten when they left. The caller holds Service.judging.
+func (cfg *serviceConfig) noteRediscovered(old *serviceConfig) {
+	if old == nil {
+		return
+	}
+	for i, before := range old.Targets {
+		now := cfg.Targets[i]
+		if before.Gone && cfg.Discovered(i) && now.IP == before.IP && now.Port == before.Port {
+			cfg.slots[i].server.role.wasAway = true
+		}
+	}
 }
 
 // judge corrects the result of a check of v for single_primary; old is v's verdict so far. r.Down and
@@ -52,7 +66,7 @@ func (s *Service) forgetRole(v *Server) {
 func (cfg *serviceConfig) judge(v *Server, old *state.Down, r health.Result) health.Result {
 	switch {
 	case !cfg.Health.SinglePrimary || cfg.check == nil || !v.watched.Load():
-		v.role = roleEvidence{afterMaint: v.operatorState() == state.Maint}
+		v.role = roleEvidence{wasAway: v.operatorState() == state.Maint}
 	case r.Err != nil:
 		r.Err = cfg.judgeFailure(v, r)
 	case !r.Down:
@@ -86,7 +100,7 @@ func (cfg *serviceConfig) judgeFailure(v *Server, r health.Result) error {
 		v.role.doubtedAt = time.Now()
 	}
 	if r.Down && cfg.check.MayBeReplica(reason) {
-		v.role.afterMaint = false
+		v.role.wasAway = false
 	} else if health.IsSecondPrimary(v.downNow().Reason) {
 		return health.FailedSecondPrimary(r.Err)
 	}
@@ -110,7 +124,7 @@ func (cfg *serviceConfig) checksRoleIndirectly(v *Server) bool {
 // judgePass returns why v is kept out although it passes its checks, or nil.
 func (cfg *serviceConfig) judgePass(v *Server, old *state.Down) error {
 	switch {
-	case old == nil && !v.role.afterMaint:
+	case old == nil && !v.role.wasAway:
 		return nil
 	case old == nil:
 		return cfg.judgeNewcomer(v)
