@@ -49,8 +49,8 @@ func capacityCases() []benchmark {
 		{Name: "capacity-down", Shape: download},
 
 		{Name: "capacity-http-many", Shape: plain(many), Ramp: 600 * ms},
-		{Name: "capacity-https-many", Shape: https(many), Ramp: 2000 * ms},
-		{Name: "capacity-h2-many", Shape: h2(many), Ramp: 2000 * ms},
+		{Name: "capacity-https-many", Shape: https(many), Ramp: 5000 * ms},
+		{Name: "capacity-h2-many", Shape: h2(many), Ramp: 5000 * ms},
 		{Name: "capacity-tls-many", Shape: https(many), Requests: many, Rounds: 5},
 
 		{Name: "capacity-site", Shape: browsers, Cluster: true, Site: true, Rounds: 6, Time: time.Second},

@@ -66,8 +66,10 @@ func (b benchmark) KeepsIdlers() bool { return b.Memory || b.Idlers > 0 }
 func (b benchmark) isOwnPeer() bool { return b.Password || b.Keys > 0 || b.Divert }
 
 // hasBaseline reports whether an older pen takes part. A crowd takes too long to prepare, and
-// so does a turn at the capacity.
-func (b benchmark) hasBaseline() bool { return !b.isOwnPeer() && b.Idlers == 0 && b.Share == 0 }
+// so does a turn at the capacity. Releases before 2.1.0 cannot compress.
+func (b benchmark) hasBaseline() bool {
+	return !b.isOwnPeer() && b.Idlers == 0 && b.Share == 0 && b.Text.File == ""
+}
 
 // roundsPerStart is 1, unless the processes take too long to prepare for each round.
 func (b benchmark) roundsPerStart() int {

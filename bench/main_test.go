@@ -73,6 +73,20 @@ func TestRunContinuesAfterAFailedCase(t *testing.T) {
 	}
 }
 
+func TestOnlyCasesWithoutCompressionHaveABaseline(t *testing.T) {
+	for pattern, want := range map[string]bool{"gzip.*": false, "site|trip|http|https|h2|udp": true} {
+		o, err := parseOptions([]string{"-run", pattern}, io.Discard)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, b := range o.cases {
+			if got := b.hasBaseline(); got != want {
+				t.Errorf("%s: got %v, want %v", b.Name, got, want)
+			}
+		}
+	}
+}
+
 func TestPageShowsEveryCase(t *testing.T) {
 	page, err := os.ReadFile("internal/report/page.tmpl")
 	if err != nil {
