@@ -306,9 +306,13 @@ func (w *world) writeFile(more ...string) {
 		if w.situation != single {
 			base = append(base, "cluster shop", "cluster_key key", "self "+w.peers[i], "peers "+strings.Join(w.peers, " "), "timing wan")
 		}
-		if w.situation == leaderless {
+		switch {
+		case w.situation == leaderless:
 			base = append(base, "announce route 113", "anycast 198.51.100.10")
-		} else if w.situation != single && (i == 0 || w.situation != mixed) { // a process would put it on this machine
+		case w.situation == mixed && i > 0:
+			// A process would put the vip on this machine. The files must still agree on what a vip implies.
+			base = append(base, "drain_timeout 30")
+		case w.situation != single:
 			base = append(base, "vip 198.51.100.10/24 dev absent0")
 		}
 		base = slices.DeleteFunc(base, func(b string) bool {
@@ -467,7 +471,8 @@ func (w *world) askOthers(command string) (replies []string) {
 	}
 	if w.old != "" {
 		reply, _ := rig.Ask(w.old, w.expand(command)) // an error is an empty reply
-		replies = append(replies, reply)
+		// That node has no vip, so its `config` turns the settings that need one into comments.
+		replies = append(replies, strings.ReplaceAll(reply, "# no effect: ", ""))
 	}
 	return replies
 }
