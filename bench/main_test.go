@@ -73,7 +73,7 @@ func TestRunContinuesAfterAFailedCase(t *testing.T) {
 	}
 }
 
-func TestOnlyCasesWithoutCompressionHaveABaseline(t *testing.T) {
+func TestCompressionCasesHaveNoBaseline(t *testing.T) {
 	for pattern, want := range map[string]bool{"gzip.*": false, "site|trip|http|https|h2|udp": true} {
 		o, err := parseOptions([]string{"-run", pattern}, io.Discard)
 		if err != nil {
