@@ -52,7 +52,7 @@ func (h *Monitor) Update() {
 			if !watched {
 				s.forgetRole(v)
 			}
-			if !watched && !cfg.checksRole {
+			if !watched && !cfg.checksRole && (h.serves(s) || !s.awaitsVerdict(v)) {
 				v.firstCheck.Store(nil)
 			}
 			if cfg.check == nil && v.clearDown() {

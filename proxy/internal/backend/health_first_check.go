@@ -73,6 +73,9 @@ func (s *Service) noteFirstCheck(v *Server, r health.Result) {
 	if first == nil || r.Began.Before(first.after) || (r.Err != nil && v.down.Load() == nil) {
 		return
 	}
+	if s.awaitsVerdict(v) { // a standby's check, which a former primary passes too
+		return
+	}
 	if v.firstCheck.CompareAndSwap(first, nil) {
 		s.serveQueue(maxQueueScan)
 	}

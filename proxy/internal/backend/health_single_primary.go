@@ -43,7 +43,36 @@ type roleEvidence struct {
 func (s *Service) forgetRole(v *Server) {
 	s.judging.Lock()
 	defer s.judging.Unlock()
-	v.role = roleEvidence{wasAway: v.operatorState() == state.Maint}
+	v.role = s.config.Load().roleWithoutChecks(v)
+}
+
+// roleWithoutChecks returns what is known of v's role while this node's checks do not count for it. The
+// caller holds Service.judging.
+func (cfg *serviceConfig) roleWithoutChecks(v *Server) roleEvidence {
+	return roleEvidence{wasAway: cfg.isUnjudged(v) || v.operatorState() == state.Maint}
+}
+
+// isUnjudged reports whether v has returned beside a server that is up, and has had no verdict since. A
+// standby remembers that too: the holder may fail before it gives one, or there may be no holder yet. If no
+// other server is up, the holder admits v without a verdict, so a standby would wait for ever. The caller
+// holds Service.judging.
+func (cfg *serviceConfig) isUnjudged(v *Server) bool {
+	if !cfg.Health.SinglePrimary || cfg.check == nil || !v.role.wasAway || v.down.Load() != nil {
+		return false
+	}
+	for other := range cfg.othersThan(v) {
+		if other.down.Load() == nil && other.operatorState() != state.Maint {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitsVerdict is isUnjudged for a caller that does not hold judging.
+func (s *Service) awaitsVerdict(v *Server) bool {
+	s.judging.Lock()
+	defer s.judging.Unlock()
+	return s.config.Load().isUnjudged(v)
 }
 
 // noteRediscovered makes newcomers of the servers that DNS lists again for the slots that they had left.
@@ -66,7 +95,7 @@ func (cfg *serviceConfig) noteRediscovered(old *serviceConfig) {
 func (cfg *serviceConfig) judge(v *Server, old *state.Down, r health.Result) health.Result {
 	switch {
 	case !cfg.Health.SinglePrimary || cfg.check == nil || !v.watched.Load():
-		v.role = roleEvidence{wasAway: v.operatorState() == state.Maint}
+		v.role = cfg.roleWithoutChecks(v)
 	case r.Err != nil:
 		r.Err = cfg.judgeFailure(v, r)
 	case !r.Down:
