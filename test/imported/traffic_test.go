@@ -227,7 +227,9 @@ func (s *standIn) serve(c net.Conn) {
 	for _, a := range []aspect{forwardedFor, forwardedProto, accepted} {
 		seen[a] = list(r.Header, string(a))
 	}
-	code, body := int32(http.StatusOK), longPage
+	// The page is in chunks, because pen does not compress a body with a length and `Connection: close`.
+	code, framing := int32(http.StatusOK), "Transfer-Encoding: chunked"
+	body := fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(longPage), longPage)
 	if r.RequestURI == checkPage {
 		select {
 		case <-*s.checksDue.Load():
@@ -235,7 +237,8 @@ func (s *standIn) serve(c net.Conn) {
 		}
 		code = s.health.Load()
 		body = pageText(code)
+		framing = fmt.Sprint("Content-Length: ", len(body))
 	}
 	report, _ := json.Marshal(seen)
-	fmt.Fprintf(c, "HTTP/1.1 %d X\r\nConnection: close\r\nContent-Type: text/html\r\nX-Mark: server\r\nX-Seen: %s\r\nContent-Length: %d\r\n\r\n%s", code, report, len(body), body)
+	fmt.Fprintf(c, "HTTP/1.1 %d X\r\nConnection: close\r\nContent-Type: text/html\r\nX-Mark: server\r\nX-Seen: %s\r\n%s\r\n\r\n%s", code, report, framing, body)
 }
