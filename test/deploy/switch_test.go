@@ -18,9 +18,8 @@ import (
 // TestSwitchingOverAndBack types the commands of migration.md, from keepalived and haproxy to pen
 // and back, while clients connect.
 func TestSwitchingOverAndBack(t *testing.T) {
-	rig.Slow(t)
+	rig.Long(t, rig.MeasuresTime)
 	needPrograms(t, "keepalived", "haproxy", "pkill", "nsenter", "flock")
-	t.Parallel()
 	for name, machines := range map[string]int{"with a witness": 3, "without a witness": 2} {
 		t.Run(name, func(t *testing.T) {
 			s := newSwitchover(t, machines)
