@@ -178,6 +178,27 @@ func TestAReleaseGoesOnInAnotherCheckout(t *testing.T) {
 	wantStages(t, clone.must(results+" .ci/release e2e"), begun, "e2e")
 }
 
+func TestCIRepeatsOnlyWhatHasNotPassed(t *testing.T) {
+	const preparing = "peers prebuild precompile "
+	c, project := newRepository(t), checkout{t, "../.."}
+	c.write(".ci/run", project.read(".ci/run"))
+	c.write(".ci/as-user", "#!/bin/sh\n")
+	c.must("git add -A && git commit -qm real")
+	stagesOfCI := func(line string) string {
+		return c.must("export PEN_CI_EVENTS=; " + line + " >/dev/null 2>&1; cat bin/release/$(git rev-parse --short=12 HEAD)/ci.log")
+	}
+	const release = "SKIP='audit packages archives checksums " + stagesWithInputs + "' .ci/release"
+
+	all := stagesOfCI("FAIL=labs EDIT=realtime " + release)
+	wantAll(t, all, "=== Stage quick\n", "=== Stage labs        FAILED")
+	rest := stagesOfCI("git checkout -q .; FAIL=labs " + release)
+	wantAll(t, rest, "=== Stage labs\n", "=== Stage realtime\n")
+	wantStages(t, stagesOfCI(release), begun, preparing+"labs")
+	wantAll(t, c.must(release), tagLine)
+	wantAll(t, stagesOfCI(release+" ci"), "=== Stage quick\n")
+	wantAll(t, stagesOfCI("git commit -q --allow-empty -m next; "+release), "=== Stage quick\n")
+}
+
 func TestASkipCountsForItsRunOnly(t *testing.T) {
 	c := newRepository(t)
 	wantAll(t, c.must("SKIP=soak .ci/release"), "These stages were skipped: soak\n", tagLine)
