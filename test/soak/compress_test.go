@@ -49,6 +49,8 @@ func (p *plan) wantsGzip(c *call) bool {
 		return false
 	case c.fault == unframed, c.wantedStatus() != http.StatusOK:
 		return false
+	case !c.chunked && c.protocol != streams && c.response.Close:
+		return false
 	}
 	return c.chunked || c.down >= 1024
 }
