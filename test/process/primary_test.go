@@ -207,6 +207,19 @@ func TestAFormerPrimaryThatRestartsInItsOldRoleGetsNoClient(t *testing.T) {
 	})
 }
 
+func TestAFormerPrimaryAtANewAddressGetsNoClient(t *testing.T) {
+	forEachPrimaryCheck(t, func(d *daemon, kind databaseKind, primary *rig.Process) {
+		crash(primary)
+		kind.promote(1)
+		d.ask("server a port " + port(d.backendAddr(2)))
+		awaitOnly(d, kind, 1)
+		kind.start(0)
+		d.ask("server a port " + port(d.backendAddr(0)))
+		d.awaitReply("server a", "why a_second_primary")
+		awaitOnly(d, kind, 1)
+	})
+}
+
 func TestPooledConnectionsFollowASwitchover(t *testing.T) {
 	forEachPrimaryCheck(t, func(d *daemon, kind databaseKind, primary *rig.Process) {
 		session, first := openSession(d, kind), port(d.backendAddr(0))

@@ -50,18 +50,16 @@ func (s *Service) uncheckReturning(cfg, old *serviceConfig, now state.Time) {
 	}
 }
 
-// uncheckNew makes the servers that cfg adds wait for a first health check. A service's first servers
-// are exempt, even if DNS or the cluster provides them late. When a check that admits only a database's
-// primary comes into force, all servers wait.
+// uncheckNew makes the servers that cfg adds wait for a first health check. When a check that admits only
+// a database's primary comes into force, all servers wait.
 func (s *Service) uncheckNew(cfg, old *serviceConfig) {
 	if cfg.check == nil || s.prober == nil {
 		return
 	}
-	running := old != nil && len(old.slots) > 0
-	rolesUnknown := cfg.checksRole && (!running || !old.checksRole)
+	rolesUnknown := cfg.checksRole && (!old.hasSlots() || !old.checksRole)
 	for i := range cfg.slots {
-		if v := cfg.slots[i].server; rolesUnknown || (running && (i >= len(old.slots) || old.slots[i].server != v)) {
-			v.firstCheck.Store(&firstCheck{after: time.Now()})
+		if rolesUnknown || cfg.adds(i, old) {
+			cfg.slots[i].server.firstCheck.Store(&firstCheck{after: time.Now()})
 		}
 	}
 }
@@ -73,7 +71,8 @@ func (s *Service) noteFirstCheck(v *Server, r health.Result) {
 	if first == nil || r.Began.Before(first.after) || (r.Err != nil && v.down.Load() == nil) {
 		return
 	}
-	if s.awaitsVerdict(v) { // a standby's check, which a former primary passes too
+	// A former primary passes too, and a standby's check gives no verdict that would keep it out.
+	if s.awaitsVerdict(v) {
 		return
 	}
 	if v.firstCheck.CompareAndSwap(first, nil) {

@@ -10,9 +10,9 @@ import (
 )
 
 // A primary that was replaced may start again in its old role. With single_primary, a server that
-// returns from a failure, from maint or to DNS is therefore a newcomer. If a server that is up passes a
-// check after the newcomer has, the two were primaries at the same time, and the newcomer is kept out. If
-// the other server's last pass came before the newcomer's, it is an ordinary failover.
+// returns from a failure or from maint, or is new at its address, is therefore a newcomer. If a server that
+// is up passes a check after the newcomer has, the two were primaries at the same time, and the newcomer is
+// kept out. If the other server's last pass came before the newcomer's, it is an ordinary failover.
 //
 // The verdict "second primary" is stored as the reason for which the server is down, so it is
 // replicated like any other. It outlasts a failure of either primary, since a server that seems to have
@@ -27,7 +27,7 @@ const doubtTime = 5 * time.Minute
 
 // roleEvidence is what this node's checks have shown of a server's role. Service.judging guards it.
 type roleEvidence struct {
-	wasAway   bool      // the server was in maint or not in DNS, and no check has settled its role since
+	wasAway   bool      // the server was in maint or not configured, and no check has settled its role since
 	claimedAt time.Time // when the first passing check of a returning server ended
 	aloneAt   time.Time // when a second primary first passed while all other servers were replicas
 	servedAt  time.Time // start of the last check that the server passed without being kept out
@@ -75,15 +75,12 @@ func (s *Service) awaitsVerdict(v *Server) bool {
 	return s.config.Load().isUnjudged(v)
 }
 
-// noteRediscovered makes newcomers of the servers that DNS lists again for the slots that they had left.
-// Whether they had failed was forgotten when they left. The caller holds Service.judging.
-func (cfg *serviceConfig) noteRediscovered(old *serviceConfig) {
-	if old == nil {
-		return
-	}
-	for i, before := range old.Targets {
-		now := cfg.Targets[i]
-		if before.Gone && cfg.Discovered(i) && now.IP == before.IP && now.Port == before.Port {
+// noteArrivals makes newcomers of the servers that cfg adds. Each may be a former primary: a server's
+// verdict is forgotten when it leaves DNS or the configuration, and when its address changes. The caller
+// holds Service.judging.
+func (cfg *serviceConfig) noteArrivals(old *serviceConfig) {
+	for i := range cfg.slots {
+		if cfg.adds(i, old) {
 			cfg.slots[i].server.role.wasAway = true
 		}
 	}
