@@ -76,12 +76,24 @@ func (s *Service) awaitsVerdict(v *Server) bool {
 }
 
 // noteArrivals makes newcomers of the servers that cfg adds. Each may be a former primary: a server's
-// verdict is forgotten when it leaves DNS or the configuration, and when its address changes. The caller
-// holds Service.judging.
+// verdict is forgotten when it leaves DNS or the configuration, and when its address changes. An address
+// that was up in another slot is no newcomer. If no address stays, nothing shows which server came later,
+// and the order of the checks must not decide. The caller holds Service.judging.
 func (cfg *serviceConfig) noteArrivals(old *serviceConfig) {
+	if old == nil || !cfg.Health.SinglePrimary {
+		return
+	}
+	wasUp := map[uint64]bool{} // for each former address
+	for v := range old.othersThan(nil) {
+		wasUp[v.key()] = v.down.Load() == nil && !v.role.wasAway
+	}
+	anyStays := slices.ContainsFunc(cfg.slots, func(slot serverSlot) bool {
+		_, stays := wasUp[slot.server.key()]
+		return stays
+	})
 	for i := range cfg.slots {
-		if cfg.adds(i, old) {
-			cfg.slots[i].server.role.wasAway = true
+		if v := cfg.slots[i].server; anyStays && cfg.adds(i, old) && !wasUp[v.key()] {
+			v.role.wasAway = true
 		}
 	}
 }
