@@ -35,16 +35,6 @@ type answer struct {
 
 func endpoint(t state.Target) netip.AddrPort { return netip.AddrPortFrom(t.IP, t.Port) }
 
-// listsOnlyOthers reports whether the answer has targets, and none of them is a server of d now.
-func (a answer) listsOnlyOthers(s *state.Service, d state.Discovery) bool {
-	for slot := d.First; slot <= d.Last; slot++ {
-		if _, isListed := a.targets[endpoint(s.Targets[slot])]; isListed && s.Discovered(slot) {
-			return false
-		}
-	}
-	return len(a.targets) > 0
-}
-
 // slotPlan is what one answer changes in the slots of a discovery.
 type slotPlan struct {
 	changes  map[int]state.Target    // by slot
@@ -56,8 +46,6 @@ type slotPlan struct {
 func planSlots(s *state.Service, d state.Discovery, a answer, misses map[netip.AddrPort]miss, now state.Time) slotPlan {
 	p := slotPlan{changes: map[int]state.Target{}, misses: map[netip.AddrPort]miss{}}
 	arrivals := maps.Clone(a.targets)
-	// If the former primary lingered, its successor would be kept out as a second primary.
-	isCutover := s.Health.SinglePrimary && s.DiscoverKeep == 0 && a.listsOnlyOthers(s, d)
 	var vacant, missing []state.Target
 	for slot := d.First; slot <= d.Last; slot++ {
 		t := s.Targets[slot]
@@ -80,8 +68,6 @@ func planSlots(s *state.Service, d state.Discovery, a answer, misses map[netip.A
 			vacant = append(vacant, p.remove(t, now))
 		case a.failed[t.Host]:
 		case len(a.targets) == 0 && !a.hasFailed()[slot]: // a mistake in DNS must not remove all servers
-		case isCutover:
-			vacant = append(vacant, p.remove(t, now))
 		case missed.count < missesToLeave && !a.hasFailed()[slot],
 			now.Time().Sub(missed.since.Time()) < time.Duration(s.DiscoverKeep)*time.Second:
 			p.misses[endpoint(t)] = missed

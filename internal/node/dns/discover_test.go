@@ -126,36 +126,6 @@ func TestAllTargetsAreReplacedAtOnce(t *testing.T) {
 	})
 }
 
-func TestAPrimaryLeavesAsItsSuccessorArrives(t *testing.T) {
-	inRegistry(t, threeSlots, func(r *registry) {
-		set := func(option state.Option, value state.Value) {
-			ops := []state.Op{state.SetLevel{Level: state.ReplayLevel}, state.Set{Option: option, Value: value}}
-			if err := r.propose(r.t.Context(), ops); err != nil {
-				r.t.Fatal(err)
-			}
-		}
-		r.say("app", "10.0.0.1")
-		r.after(1, "- 10.0.0.1")
-		r.say("app", "10.0.0.2") // other services keep a missing server
-		r.after(1, "- 10.0.0.1 10.0.0.2")
-		set(state.OptSinglePrimary, state.Bool(true))
-		r.say("app", "10.0.0.3")
-		r.after(1, "- - - 10.0.0.3")
-		r.say("app", "10.0.0.1") // back to a slot that it has had
-		r.after(1, "- 10.0.0.1")
-		r.say("app", "")
-		r.after(1, "- 10.0.0.1")
-		r.say("app", "10.0.0.1 10.0.0.2")
-		r.after(1, "- 10.0.0.1 10.0.0.2")
-		r.say("app", "10.0.0.2 10.0.0.3") // it may be a part of the list
-		r.after(1, "- 10.0.0.1 10.0.0.2 10.0.0.3")
-		r.after(missesToLeave, "- - 10.0.0.2 10.0.0.3")
-		set(state.OptDiscoverKeep, state.Int(300))
-		r.say("app", "10.0.0.1")
-		r.after(1, "- 10.0.0.1 10.0.0.2 10.0.0.3")
-	})
-}
-
 func TestFailedOrEmptyAnswerChangesNothing(t *testing.T) {
 	inRegistry(t, threeSlots, func(r *registry) {
 		r.say("app", "10.0.0.1")
