@@ -75,24 +75,25 @@ func (s *Service) awaitsVerdict(v *Server) bool {
 	return s.config.Load().isUnjudged(v)
 }
 
-// noteArrivals makes newcomers of the servers that cfg adds. Each may be a former primary: a server's
-// verdict is forgotten when it leaves DNS or the configuration, and when its address changes. An address
-// that was up in another slot is no newcomer. If no address stays, nothing shows which server came later,
-// and the order of the checks must not decide. The caller holds Service.judging.
+// noteArrivals makes newcomers of the servers that cfg adds beside an address that was up, in whichever
+// slot. Each may be a former primary: a server's verdict is forgotten when it leaves DNS or the
+// configuration, and when its address changes. Without such an address, nothing shows which server came
+// later, and the order of the checks must not decide. The caller holds Service.judging.
 func (cfg *serviceConfig) noteArrivals(old *serviceConfig) {
 	if old == nil || !cfg.Health.SinglePrimary {
 		return
 	}
-	wasUp := map[uint64]bool{} // for each former address
+	wasUp := map[uint64]bool{} // by address
 	for v := range old.othersThan(nil) {
-		wasUp[v.key()] = v.down.Load() == nil && !v.role.wasAway
+		if v.down.Load() == nil && !v.role.wasAway {
+			wasUp[v.key()] = true
+		}
 	}
-	anyStays := slices.ContainsFunc(cfg.slots, func(slot serverSlot) bool {
-		_, stays := wasUp[slot.server.key()]
-		return stays
-	})
+	if !slices.ContainsFunc(cfg.slots, func(slot serverSlot) bool { return wasUp[slot.server.key()] }) {
+		return
+	}
 	for i := range cfg.slots {
-		if v := cfg.slots[i].server; anyStays && cfg.adds(i, old) && !wasUp[v.key()] {
+		if v := cfg.slots[i].server; cfg.adds(i, old) && !wasUp[v.key()] {
 			v.role.wasAway = true
 		}
 	}
